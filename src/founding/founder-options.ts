@@ -46,10 +46,13 @@ export interface FounderOptions {
     ifGeneration?: number,
   ) => Promise<Result<Readonly<Record<string, unknown>>, OwnRefusal>>;
   /** Reads what the spec file says of this cluster. Null: there is none. The error has the line and the way out. */
-  readonly readPlan: () => Promise<Result<SitePlan | null, string>>;
+  readonly readPlan: (part: PlanPart) => Promise<Result<SitePlan | null, string>>;
   /** How this host reaches the API of another site. */
   readonly siteRoute: Route;
 }
+
+/** `links`: only each `follow` is read and checked. That costs the same for any spec, and a flaw in the settings holds up no link. */
+export type PlanPart = "all" | "links";
 
 /** Why nothing is done now. `ask`: it needs a person to change something. */
 export interface Hold {

@@ -10,7 +10,7 @@ import { lacksFile } from "./decide-first-start.ts";
 import { decideFounding, type Heard } from "./decide-founding.ts";
 import { decideInitialization } from "./decide-initialization.ts";
 import { FirstStart } from "./first-start.ts";
-import type { FounderOptions, FoundMember, Hold } from "./founder-options.ts";
+import type { FounderOptions, FoundMember, Hold, PlanPart } from "./founder-options.ts";
 import { LinkDoor } from "./link-door.ts";
 import type { Answer, Presence, Question, Standing } from "./presence.ts";
 import { answerSealed, askMember, resolveAddresses } from "./question-line.ts";
@@ -18,18 +18,20 @@ import { Seal } from "./sealed.ts";
 import { sharedHashOf } from "./shared-hash.ts";
 
 const TURN_MS = 500;
-/** Anybody can send a question, and the answer may need the file. */
+/** Anybody can send a question, and the answer may need the file or the chart's Secret. */
 const PLAN_KEPT_MS = 2_000;
 /** A verdict that stands is repeated: whoever waits for it takes only such a refusal for final. */
 const VERDICT_AGAIN_MS = 10_000;
 const TOKEN_TTL_SECONDS = 60;
+
+type ReadPlan = ReturnType<FounderOptions["readPlan"]>;
 
 export class Founder {
   readonly #options: FounderOptions;
   readonly #seal: Seal;
   readonly #firstStart: FirstStart;
   readonly #door: LinkDoor;
-  #plan: { readonly read: ReturnType<FounderOptions["readPlan"]>; untilMs: number } | null = null;
+  readonly #plans = new Map<PlanPart, { readonly read: ReadPlan; untilMs: number }>();
   readonly #stopping = new AbortController();
   #appoints: string | null = null;
   #objection: string | null = null;
@@ -62,12 +64,12 @@ export class Founder {
   /** Answers an encrypted question of another host, or of a site that is to follow. Null: its secret differs. */
   async answer(asked: string): Promise<string | null> {
     const answer = await answerSealed(this.#seal, asked, (question) => this.#answer(question));
-    return answer ?? this.#door.answer(asked, await this.#readPlan());
+    return answer ?? this.#door.answer(asked, await this.#readPlan("links"));
   }
 
   /** Hashes of the secrets for links that the spec file has now. */
   async sharedHashes(): Promise<readonly string[]> {
-    const plan = await this.#options.readPlan();
+    const plan = await this.#options.readPlan("links");
     // A link must be removable with a broken file, too. Its own secret is spent already.
     if (!plan.ok) this.#options.log.warn("founding.file-not-read", { why: plan.error });
     if (!plan.ok || plan.value === null) return [];
@@ -75,14 +77,15 @@ export class Founder {
     return [...followers, ...(follow !== null && "secret" in follow ? [follow] : [])].map(sharedHashOf);
   }
 
-  #readPlan(): ReturnType<FounderOptions["readPlan"]> {
+  #readPlan(part: PlanPart = "all"): ReadPlan {
     const { clock, readPlan } = this.#options;
-    if (this.#plan !== null && clock.nowMs() < this.#plan.untilMs) return this.#plan.read;
-    const read = readPlan().finally(() => {
+    const last = this.#plans.get(part);
+    if (last !== undefined && clock.nowMs() < last.untilMs) return last.read;
+    const read = readPlan(part).finally(() => {
       kept.untilMs = clock.nowMs() + PLAN_KEPT_MS;
     });
     const kept = { read, untilMs: Number.POSITIVE_INFINITY };
-    this.#plan = kept;
+    this.#plans.set(part, kept);
     return read;
   }
 
@@ -137,7 +140,7 @@ export class Founder {
     return hold;
   }
 
-  async #note(plan: Awaited<ReturnType<FounderOptions["readPlan"]>>, { why, spec }: Hold): Promise<void> {
+  async #note(plan: Awaited<ReadPlan>, { why, spec }: Hold): Promise<void> {
     const nowMs = this.#options.clock.nowMs();
     if (spec === undefined || (this.#noted?.why === why && nowMs < this.#noted.untilMs)) return;
     this.#noted = { why, untilMs: nowMs + VERDICT_AGAIN_MS };

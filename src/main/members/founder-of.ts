@@ -43,7 +43,7 @@ export function founderOf(
     },
     noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),
     asOwner: ownerOf(api, 'init = "auto"'),
-    readPlan: async () => (await import("./read-plan.ts")).readPlan(config, clusterName()),
+    readPlan: async (part) => (await import("./read-plan.ts")).readPlan(config, clusterName(), part),
     siteRoute: config.siteRoute,
   });
 }

@@ -6,12 +6,13 @@ import { textIn } from "../../agent/kubernetes/wanted-secret.ts";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { SPEC_FORM } from "../../api/spec/spec-form.ts";
 import { hashJson } from "../../base/json-hash.ts";
+import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import { parseSpecFile, type SpecFile } from "../../cli/spec/read-spec.ts";
+import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";
 import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
-import type { SitePlan } from "../../founding/founder-options.ts";
+import type { PlanPart, SitePlan } from "../../founding/founder-options.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
@@ -19,10 +20,14 @@ const CHART_SPEC = "the chart's spec";
 /** Where the chart mounts the Secret of its value `specSecret`. */
 export const CHART_SECRETS = "/etc/guacamole/secrets";
 
+/** A large file takes seconds to parse, and a member needs it again and again. So the last one is kept, or else its refusal. */
+let parsed: { readonly text: string; readonly name: string; readonly file: Promise<SpecFile> } | null = null;
+
 /** Null: this host has no spec file. The error has the line and the way out, and no full stop. */
 export async function readPlan(
   { founding, kubernetes }: Pick<MemberConfig, "founding" | "kubernetes">,
   cluster: string,
+  part: PlanPart = "all",
 ): Promise<Result<SitePlan | null, string>> {
   if (founding === null) return ok(null);
   const { specFile: path, secret } = founding;
@@ -30,12 +35,12 @@ export async function readPlan(
     const text = readTextFile(path, SPEC_BYTES_MAX);
     if (!text.ok)
       return err(`${text.error}. Put the file of [cluster] spec-file there, readable by guacamole's user`);
-    return orWhy(() => planOf(parseSpecFile(text.value, path, dirname(path)), cluster, secret));
+    return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
   }
   if (kubernetes?.wantedSecret == null) return ok(null);
   const found = await kubernetesApi(kubernetes).get("Secret", kubernetes.wantedSecret);
   if (!found.ok) return err(`${CHART_SPEC} cannot be read: ${found.error.why}`);
-  return planInSecret(found.value, cluster, secret);
+  return planInSecret(found.value, cluster, secret, part);
 }
 
 /** As `readPlan`, of the chart's Secret. */
@@ -43,11 +48,12 @@ export async function planInSecret(
   wanted: KubernetesObject,
   cluster: string,
   secret: string,
+  part: PlanPart = "all",
 ): Promise<Result<SitePlan | null, string>> {
   const text = textIn(wanted, "spec.yaml");
   return text === null
     ? ok(null)
-    : orWhy(() => planOf(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), cluster, secret));
+    : orWhy(async () => planOf(await fileOf(text, CHART_SPEC, CHART_SECRETS, part), cluster, secret));
 }
 
 /** The chart's spec for a cluster that has data. */
@@ -61,6 +67,22 @@ export async function whyMalformed(text: string, cluster: string): Promise<strin
     requireSites(parseSpecFile(text, CHART_SPEC), SPEC_FORM, cluster, true),
   );
   return read.ok ? null : read.error;
+}
+
+/** @throws {CliError} */
+async function fileOf(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
+  if (parsed?.text !== text || parsed.name !== name)
+    parsed = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
+  const file = await parsed.file;
+  return part === "all" ? file : { ...file, content: onlyLinks(file.content) };
+}
+
+function onlyLinks(block: unknown): SpecSections {
+  const { follow, sites } = isRecord(block) ? block : {};
+  return {
+    ...(follow !== undefined && { follow }),
+    ...(isRecord(sites) && { sites: mapValues(sites, onlyLinks) }),
+  };
 }
 
 async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {

@@ -1,11 +1,12 @@
 /** What a spec file makes of a cluster without data, and whom its secret links. */
-import { afterAll, describe, expect, test } from "bun:test";
+import { afterAll, describe, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { err, ok } from "../../../src/base/result.ts";
+import * as reader from "../../../src/cli/spec/read-spec.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import { siteOf } from "../../../src/cluster/site/exchange.ts";
@@ -178,6 +179,26 @@ describe("a host's spec file", () => {
     const mark = await markOf(SITES);
     expect(await markOf(`# a comment\n${SITES}`)).toBe(mark);
     expect(await markOf(SITES, "another-secret-of-the-link")).not.toBe(mark);
+  });
+
+  test("is parsed once for each text, also if it is refused", async () => {
+    const parse = spyOn(reader, "parseSpecFile");
+    const [good, broken] = [`# once\n${SITES}`, "sites: ["];
+    const verdicts: boolean[] = [];
+    for (const text of [good, good, broken, broken, good]) verdicts.push((await read("east", text)).ok);
+    expect(verdicts).toEqual([true, true, false, false, true]);
+    expect(parse.mock.calls.map(([text]) => text)).toEqual([good, broken, good]);
+    parse.mockRestore();
+  });
+
+  test.each([
+    "access:\n",
+    "declared: {roles: {app: {password: {file: spec.yaml}}}}\n",
+    "declared: {roles: {app: {password: {file: gone}}}}\n",
+  ])("gives its links though its settings are refused: %j", async (settings) => {
+    expect((await read("east", settings + SITES)).ok).toBe(false);
+    const links = await readPlan({ founding, kubernetes: null }, "east", "links");
+    expect(links.ok && [links.value?.followers, links.value?.sections]).toEqual([[WEST], {}]);
   });
 
   test("gives the source of a plain server with its password", async () => {
