@@ -13,7 +13,7 @@ interface Message {
 }
 
 /** How such messages begin, in PostgreSQL 15 to 18. */
-const ABOUT_SERVER = new RegExp(
+export const ABOUT_SERVER = new RegExp(
   `^(?:${[
     "starting (?:PostgreSQL|backup recovery|archive recovery|point-in-time recovery|logical decoding)",
     "listening on |ending log output|redirecting log output|Future log output",

@@ -27,7 +27,7 @@ const FORMS: readonly RegExp[] = [
   /(PostgreSQL's last error: [^"'«»„“]*)["'«»„“].*/gs,
   /(invalid \w+ value )".*/g,
   // Rows, in the errors of subscriptions.
-  /(Key \([^)]*\)=|Failing row contains |(?:local|remote) (?:tuple|row) (?=\()|invalid input (?:syntax|value) for ).*/g,
+  /((?:Key \(.{0,400}?\)=|[Ff]ailing row contains |(?:local|remote) (?:tuple|row) )(?=\()|invalid input (?:syntax|value) for [^:,]{0,200}: (?!\*)).*/gs,
 ];
 /** The part that is kept of a failure of a hook or the webhook. */
 const HOW_IT_FAILED =

@@ -3,6 +3,7 @@ import { mkdir, readdir, readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { LogFields } from "../../base/log.ts";
 import { parseJson } from "../../base/nesting.ts";
+import { RowMask } from "../../cluster/monitoring/row-mask.ts";
 import { assignedSecrets, textWithoutSecrets } from "../../cluster/monitoring/without-secrets.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import { checksLogOf } from "../../postgres/backup/check-copy.ts";
@@ -36,6 +37,7 @@ export class ContainerLogs {
   readonly #paths: StatePaths;
   readonly #ofEnvironment: readonly string[];
   readonly #pgbackrest: PgBackRestLogs;
+  readonly #rows = new RowMask();
   #secrets: readonly string[] = [];
 
   /** @param environment that of the programs. It may get a directory for pgBackRest's logs. */
@@ -100,11 +102,13 @@ export class ContainerLogs {
     this.#secrets = [...new Set(known)].filter((each) => !each.startsWith("-----")).slice(0, SECRETS_MAX);
   }
 
-  /** The fields of its line, without keys. */
-  shown({ path, text, isCut }: TailMessage): LogFields {
+  /** The fields of its line, without keys and rows. */
+  shown(source: ContainerLog["source"], { path, text: whole, isCut }: TailMessage): LogFields {
+    const format = path.endsWith(".json") ? "jsonlog" : path.endsWith(".csv") ? "csvlog" : "stderr";
+    const text = source === "pooler" || source === "pgbackrest" ? whole : this.#rows.shown(whole, format);
     const masked = (each: string) =>
       textWithoutSecrets(withoutQuoted(each).replace(FROM_PASSWORD, `$1${MASK}`), this.#secrets);
-    if (!path.endsWith(".json"))
+    if (format !== "jsonlog")
       return isCut ? { text: masked(toLastWord(text)), isCut } : { text: masked(text) };
     const record = isCut ? null : recordIn(text);
     // The forms of keys are those of plain text.

@@ -160,7 +160,7 @@ export class LogForwarder {
     const hasRead = await tail.read((message) => {
       if (this.#log.output.isBehind) return false;
       const fromMs = this.#clock.nowMs();
-      this.#log.forwarded({ source, ...this.#logs.shown(message) });
+      this.#log.forwarded({ source, ...this.#logs.shown(source, message) });
       workedMs += this.#clock.nowMs() - fromMs;
       return true;
     }, isLast);

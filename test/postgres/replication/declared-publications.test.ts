@@ -11,7 +11,7 @@ import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { describePrimary, type OnePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);
@@ -211,7 +211,7 @@ describePrimary(
       const { steps } = planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
       sql("shop", "ALTER TABLE swapped DROP x, ADD x d[]");
       const [failure] = await primary.catalog.run(steps.map(({ statement }) => statement));
-      expect(failure?.message).toContain("operator does not exist: public.d[] = integer[]");
+      expect(failure?.message).toContain(verbatim("operator does not exist: public.d[] = integer[]"));
     });
 
     test("a table keeps its row while others change, under a new member, and a look writes nothing", async () => {

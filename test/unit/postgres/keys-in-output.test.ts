@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { logWithoutKeys } from "../../../src/postgres/backup/log-without-keys.ts";
 import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {
   const dataDirectory = mkdtempSync(join(tmpdir(), "archive-"));
@@ -33,7 +33,7 @@ test("the end of PostgreSQL's log is passed on without commands, their output an
   ];
   expect(logWithoutKeys(log.join("\n")).split("\n")).toEqual([
     '[7] LOG:  parameter "archive_command" changed to ***',
-    "[8] DETAIL:  The failed archive command was: ***",
+    verbatim("[8] DETAIL:  The failed archive command was: ***"),
     "[9] FATAL:  recovery_end_command ***",
     ...log.slice(-2),
   ]);

@@ -19,6 +19,7 @@ import { LogRotation } from "../../../../src/supervisor/process/log-rotation.ts"
 import { type StatePaths, statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../../support/until.ts";
+import { verbatim } from "../../../support/wording/wording.ts";
 
 let root: string;
 let paths: StatePaths;
@@ -141,7 +142,7 @@ test("a restore and a clone's command each have their source, also when they are
 test("the collector is followed into its next file, and into a copy of it", async () => {
   const forwarder = start();
   const file = (name: string) => join(paths.dataDirectory, "log", `${name}.csv`);
-  const record = (text: string) => `2027-01-31 14:03:00.208 UTC,"${text}\nFROM t"`;
+  const record = (text: string) => `2027-01-31 14:03:00.208 UTC,,,7,,1.2,1,,,,0,LOG,00000,"${text}\nFROM t"`;
   const add = (name: string, text: string) => appendFileSync(file(name), `${record(text)}\n`);
   const name = (each: string) =>
     writeFileSync(
@@ -177,11 +178,24 @@ test("keys are masked, and statements stay", async () => {
   await start({ PGBACKREST_REPO1_CIPHER_PASS: "Hush-of-environment" }).end();
   expect(texts()).toEqual([
     'LOG:  parameter "archive_command" changed to ***',
-    "DETAIL:  The failed archive command was: ***",
+    verbatim("DETAIL:  The failed archive command was: ***"),
     "+ AWS_SECRET_ACCESS_KEY=*** push --repo1-s3-key-secret=*** --stanza=orders",
     "refused: ***, ***",
     "STATEMENT:  SELECT 1 FROM t WHERE key=1; ALTER ROLE app PASSWORD ***",
   ]);
+});
+
+test("rows are masked in each format, also in a record that is cut", async () => {
+  const row = `Hush ${"x ".repeat(MESSAGE_BYTES_MAX)}`;
+  const json = (message: string) => `${JSON.stringify({ error_severity: "ERROR", message })}\n`;
+  writeFileSync(join(paths.dataDirectory, "current_logfiles"), "jsonlog log/a.json\n");
+  writeFileSync(join(paths.dataDirectory, "log", "a.json"), json("Hush") + json(row));
+  write(`ERROR:  invalid input syntax for type integer: "Hush"\nDETAIL:  ${row}\n`);
+  await start().end();
+  expect(lines).toHaveLength(4);
+  expect(JSON.stringify(lines)).not.toContain("Hush");
+  expect(texts()).toContain("ERROR:  invalid input syntax for type integer: ***");
+  expect(lines).toContainEqual({ source: "postgresql", record: { error_severity: "ERROR", message: "***" } });
 });
 
 test("a password is masked however it is quoted, and a key with spaces or lines in whole", async () => {

@@ -1,0 +1,101 @@
+/**
+ * Takes rows out of PostgreSQL's messages, for a container's output. Any error may quote one, in any language, and `RAISE` writes any
+ * text. So a message is kept only as far as it consists of known words and the names of objects.
+ */
+import { MASK } from "../spec/secrets.ts";
+import { ABOUT_SERVER, type LogFormat } from "./server-messages.ts";
+
+/** After these words PostgreSQL quotes a name. */
+const KINDS = `column relation table constraint index schema database role type function view sequence parameter extension slot
+  publication subscription policy trigger statement cursor portal`;
+/** The words of everyday errors and warnings. None of them says anything of a row. */
+const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among an and another appear are argument array at attempt be
+  because been before block both but by cached call canceled cannot cast casts change check clause collation commands commit concurrent
+  conflict connect connection contains copy could create current cutoff data date deadlock delete denied depend dependencies depends details
+  division does drop due duplicate during end entry error exceeds exclusion execute exist exists expected explicit extra failed failing far
+  field for foreign found freezing from given group has have identity if ignored in input insert integer into invalid is it key last literal
+  lock log logical long malformed matches maximum might mismatch missing more must name near need new no not not-null null numeric objects
+  obtain of on one only operator or origin other out overflow owner partition past permission plan prepared present processing progress
+  publisher query range read read-only recovery reference referenced remote removing replica replicated replication requires result retried
+  return returned row row-level security see serialize server should size start still subquery succeed superuser syntax target than the
+  there this time timeout to too transaction transactions tuple tuples types unique until update used value values version violates was
+  while with would write you zero`;
+/** The places where PostgreSQL names an object without quotes, or gives a number that is not from a row. */
+const PHRASES = [
+  String.raw`(?:denied for|owner of) \w+ [\w$]+`,
+  String.raw`(?:syntax for type|value for enum|long for type|range for type) [\w ]+(?:\([\d,]+\))?(?:: )?`,
+  String.raw`(?:PL/pgSQL )?function [\w.$]+\([\w ,.[\]]*\)|PL/pgSQL function inline_code_block|at RAISE`,
+  String.raw`^operator does not exist: [\w ]+ [^\w\s]+ [\w ]+|^Key \([\w", ]+\)=|^COPY [\w$]+, line \d+(?:, column [\w$]+)?`,
+  String.raw`^Process \d+ waits for \w+ on [\w ]+; blocked by process \d+|^WAL redo at [0-9A-F/]+ for [\w/+]+`,
+  String.raw`^The failed archive command was: |(?:line|at character) \d+`,
+];
+const oneOf = (words: string) => `(?:${words.split(/\s+/).join("|")})`;
+/** This matches the beginning that is kept. It ends at a colon or a bracket, where values follow. */
+const KNOWN = new RegExp(
+  String.raw`^(?:(?:${PHRASES.join("|")}|${oneOf(KINDS)} "[\w.$-]+"|${oneOf(WORDS)}(?![\w@'-]|\.\w))[,.;]? ?)*`,
+  "i",
+);
+
+/** These are `LOG` in each of PostgreSQL's languages. It has what the operator has chosen to log. */
+const LOG = /^(?:LOGG?|СООБЩЕНИЕ|ЗАПИСУВАННЯ|ჟურნალი|로그|日志|DEBUG\d?)$/;
+/** These are `FATAL` and `PANIC`, which end a process. SQL cannot raise them. */
+const GRAVE =
+  /^(?:FATAL[ET]?|PANI(?:CO?|K)|ВАЖНО|ФАТАЛЬНО|ПАН[ИІ]КА|ფატალური|პანიკა|치명적오류|손상|比?致命错误.*)$/;
+/** In `stderr`, a severity or the label of an addition ends the prefix. Korean has one label without blanks after it. */
+const LABEL = /^(.*?)(?:([^\P{L}a-z]{1,16}) ?: {2}|쿼리:)(?:[0-9A-Z]{5}: )?/su;
+/** The fields of a record up to the SQLSTATE, and then the message, detail, hint, internal query and context. */
+const CSV_HEAD = /^(?:(?:"(?:[^"]|"")*"|[^,"]*),){11}([^,"]+),[0-9A-Z]{5},/;
+const CSV_LABELS = ["", "DETAIL", "HINT", "QUERY", "", "CONTEXT"];
+const JSON_TEXT = /(?<="(message|detail|hint|internal_query|context)":")(?:[^"\\]|\\.)*/g;
+
+/** It gets the messages in their order, and each may be cut short. */
+export class RowMask {
+  /** This is the prefix of the last message, if that was about the server itself. Its detail and hint have the same one. */
+  #serverPrefix: string | null = null;
+
+  shown(text: string, format: LogFormat): string {
+    if (format === "csvlog") return this.#csv(text);
+    if (format === "jsonlog") return this.#json(text);
+    // PostgreSQL begins each further line of a message with a tab.
+    return text.replace(/[^\n]+(?:\n\t[^\n]*)*/g, (message) => this.#plain(message));
+  }
+
+  #plain(message: string): string {
+    if (message.startsWith("\t")) return MASK;
+    const [head, prefix = "", label = ""] = LABEL.exec(message.split("\n", 1)[0] ?? "") ?? [];
+    // A line without a label is the output of a command.
+    return head === undefined ? message : head + this.#part(label, message.slice(head.length), prefix);
+  }
+
+  #csv(record: string): string {
+    const [head, severity = ""] = CSV_HEAD.exec(record) ?? [];
+    if (head === undefined) return MASK;
+    let column = 0;
+    const rest = record.slice(head.length).replace(/"((?:[^"]|"")*)"?|,/g, (field, text?: string) => {
+      if (text === undefined) column += 1;
+      const label = CSV_LABELS[column];
+      if (text === undefined || label === undefined) return field;
+      return `"${this.#part(label || severity, text.replaceAll('""', '"')).replaceAll('"', '""')}"`;
+    });
+    return head + rest;
+  }
+
+  #json(record: string): string {
+    const severity = /"error_severity":"(\w+)"/.exec(record)?.[1];
+    if (severity === undefined) return MASK;
+    return record.replace(JSON_TEXT, (text, name: string) => {
+      const label = name === "message" ? severity : name.toUpperCase();
+      return this.#part(label, text.replaceAll('\\"', '"')).replaceAll('"', '\\"');
+    });
+  }
+
+  #part(label: string, text: string, prefix = ""): string {
+    if (/^(?:STATEMENT|LOCATION|BACKTRACE)$/.test(label)) return text;
+    const isAddition = label === "DETAIL" || label === "HINT";
+    const [isGrave, isLog, isAboutServer] = [GRAVE.test(label), LOG.test(label), ABOUT_SERVER.test(text)];
+    if (!isAddition) this.#serverPrefix = isGrave || (isLog && isAboutServer) ? prefix : null;
+    if (isLog || this.#serverPrefix === prefix) return text;
+    const kept = (isAboutServer ? /.*/ : KNOWN).exec(text)?.[0] ?? "";
+    return kept === text ? text : `${kept.replace(/[^\s=]$/, "$& ")}${MASK}`;
+  }
+}
