@@ -30,7 +30,7 @@ import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { LeftSlot } from "./replication/subscriptions.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
-import type { DropTargets } from "./roles/drop-targets.ts";
+import type { DroppedRoles, DropTargets } from "./roles/drop-targets.ts";
 import type { NotedLocalAccess } from "./roles/local-access.ts";
 import type { SiteChange } from "./site/site-changes.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
@@ -260,8 +260,8 @@ export type Change =
   | { readonly kind: "forget-slots"; readonly slots: readonly DroppedSlot[] }
   /** All declarations up to this revision were in effect on the primary. */
   | { readonly kind: "note-declared"; readonly revision: number }
-  /** The objects that declared drops mean. */
-  | { readonly kind: "note-drops"; readonly targets: DropTargets }
+  /** The objects that declared drops mean. `dropped`: these roles were dropped, because the spec declares them absent. */
+  | { readonly kind: "note-drops"; readonly targets: DropTargets; readonly dropped?: DroppedRoles }
   /** Pauses automatic failover until every reason is removed. */
   | { readonly kind: "pause"; readonly reason: string }
   /** Removes a reason; null: all of them. */

@@ -238,6 +238,11 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "foresee-publications": ({ catalogLoop }, changes) => requirePostgres(catalogLoop).foresee(changes),
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,
+  "object-names": ({ local }, { database }, deadlineMs) =>
+    within(requirePostgres(local).newCatalog().names(database), deadlineMs - WAY_BACK_MS, {
+      clock: systemClock,
+      what: "PostgreSQL",
+    }),
   "end-sessions": async ({ local, status }, { roles }, deadlineMs) =>
     status()?.postgres.kind === "stopped"
       ? { ...NONE_ENDED, isKnown: null }

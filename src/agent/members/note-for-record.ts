@@ -14,7 +14,7 @@ export async function noteForRecord(
   self: OwnMember,
   change: Extract<
     Change,
-    { readonly kind: "note-hook" | "note-drift" | "note-replay-freed" | "note-erased" }
+    { readonly kind: "note-hook" | "note-drift" | "note-drops" | "note-replay-freed" | "note-erased" }
   >,
 ): Promise<void> {
   if (!isUnderstoodByAll(self.consensus.state, change)) return;

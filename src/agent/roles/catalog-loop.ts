@@ -26,14 +26,14 @@ import {
   insideQuestions,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
-import { DROP_TARGETS_LEVEL, type DropTargets } from "../../cluster/roles/drop-targets.ts";
+import { type DeclaredDrop, DROP_TARGETS_LEVEL, type DropTargets } from "../../cluster/roles/drop-targets.ts";
 import { endedOverlaps } from "../../cluster/roles/login-pair.ts";
 import { effectsOf, refusalsIn } from "../../decision/replication/judge-publications.ts";
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { newTargets, withDropsGuarded } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
-import { proposeFound, record } from "../members/note-for-record.ts";
+import { noteForRecord, proposeFound, record } from "../members/note-for-record.ts";
 import { type OwnMember, reigns, servesWrites } from "../own-member.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
@@ -239,7 +239,9 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#inForce = declared.revision;
     this.#times.clear();
     await this.#note(declared);
-    const forgotten = withoutRemovedSlots(declared, this.#report.problems);
+    const roles = Object.fromEntries(plan.replaced.map((name) => [name, null]));
+    const forgotten =
+      plan.replaced.length > 0 ? { roles } : withoutRemovedSlots(declared, this.#report.problems);
     const { generation, spec } = consensus.state;
     if (forgotten !== null && spec.declared?.revision === declared.revision)
       await proposeFound(this.options, { kind: "declare", generation, changes: forgotten });
@@ -265,8 +267,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       this.#ownTargets = { ...this.#ownTargets, ...found };
       return this.#ownTargets;
     }
-    const isStale = (name: string) =>
-      declared.drift === "report" && (databaseSpecOf(declared, name)?.since ?? 0) <= declaredInForce;
+    const isStale = ({ sort, name, inside }: DeclaredDrop) =>
+      sort !== "role" &&
+      declared.drift === "report" &&
+      (databaseSpecOf(declared, inside ?? name)?.since ?? 0) <= declaredInForce;
     const targets = newTargets(declared, observed, dropTargets, isStale);
     if (Object.keys(targets).length === 0) return dropTargets;
     if (!(await record(this.options, { kind: "note-drops", targets })))
@@ -356,6 +360,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     }
     this.#done = new Set(done.map((step) => keyOf(step, declared)));
     this.#tell(done, declared);
+    this.#tellDropped(done, declared);
     return done.length > 0;
   }
 
@@ -383,6 +388,17 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     };
     const names = [...new Set(done.map(({ item }) => item.name))];
     log.info("declared.applied", { statements: done.length, names: names.slice(0, NAMES_LOGGED) });
+  }
+
+  /** Whoever creates a role that the spec declares absent must be able to find out where it went. */
+  #tellDropped(done: readonly CatalogStep[], declared: DeclaredSpec): void {
+    const all = done.flatMap(({ item, statement }) =>
+      statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce !== true
+        ? [statement.role]
+        : [],
+    );
+    const dropped = { names: all.slice(0, NAMES_LOGGED).join(", "), unnamed: all.slice(NAMES_LOGGED).length };
+    if (all.length > 0) void noteForRecord(this.options, { kind: "note-drops", targets: {}, dropped });
   }
 
   #publish(

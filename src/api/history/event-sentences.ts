@@ -117,6 +117,8 @@ export const EVENT_SENTENCES: Sentences = {
   "break-glass.local-closed": ({ who, member }) => `${who} left the host of ${member}`,
   "break-glass.left-behind": ({ role, names }) =>
     `while ${role} existed, these roles got the rights of a superuser, and still have them: ${names}`,
+  "role.dropped": ({ names, unnamed }) =>
+    `roles that the spec declares absent were dropped: ${listText(names, unnamed)}`,
   "role.certificate": ({ role, by }) => `${by} issued a certificate for the role ${role}`,
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,

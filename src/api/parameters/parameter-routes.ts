@@ -1,5 +1,6 @@
 import { t } from "elysia";
 import { hashJson } from "../../base/json-hash.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
 import { namesOf, type ParameterLayers } from "../../cluster/parameters/parameters.ts";
@@ -60,9 +61,14 @@ export const parameterRoutes = [
       );
       const present = state.spec.postgres;
       const postgres = postgresWithoutDefaults(after, body.drift ?? present?.drift);
+      const [configured, kept] = [namesOf(present?.parameters ?? {}), namesOf(after)];
+      const unset = namesOf(requested)
+        .filter((name) => !configured.includes(name) && !kept.includes(name))
+        .map((name) => `${name} is not configured, so it is not removed.${didYouMean(name, configured)}`);
+      const result = [...unset, ...notices];
       if (hashJson(postgres) === hashJson(postgresWithoutDefaults(present?.parameters, present?.drift)))
-        return { change: null, result: notices };
-      return { ...toSpec(state, withSections(state.spec, { postgres })), result: notices };
+        return { change: null, result };
+      return { ...toSpec(state, withSections(state.spec, { postgres })), result };
     },
     show(call, notices) {
       const names = namesOf(parseChange(call.state, call.body));

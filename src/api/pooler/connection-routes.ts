@@ -14,7 +14,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { mayDo } from "../http/access.ts";
-import { askStandings } from "../http/ask-standings.ts";
+import { askStandings } from "../http/ask-primary.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, lacksScope, notFound } from "../http/problem.ts";

@@ -5,7 +5,7 @@ import { admittedNames, groundOf } from "../../cluster/pooler/refusals.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import { loginName } from "../../cluster/roles/login-pair.ts";
-import { askStandings } from "../http/ask-standings.ts";
+import { askStandings } from "../http/ask-primary.ts";
 import { type ClusterCall, read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";

@@ -1,5 +1,7 @@
 /** Publications, subscriptions and consumers of logical replication (`roadmap/0019-logical-replication.md`). */
+
 import { t } from "elysia";
+import { didYouMean } from "../../base/nearest.ts";
 import type { Result } from "../../base/result.ts";
 import { REPLICATION_REPORT } from "../../cluster/replication/calls.ts";
 import type { ReplicationReport, SubscriptionState } from "../../cluster/replication/logical-replication.ts";
@@ -215,7 +217,7 @@ async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promis
   const { database, name } = call.params;
   const present = databaseSpecOf(state.spec.declared, database);
   if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
-    throw unknownEntry(field, { database, name });
+    throw unknownEntry(field, { database, name }, Object.keys(present?.[field] ?? {}));
   if (present === null) await requireDatabase(ports, snapshot, database);
   const request = { [field]: { [name]: wish } } as DatabaseRequest;
   const databases = await requestedDatabases(ports, caller, state, { [database]: request }, false);
@@ -367,10 +369,10 @@ function requireEntry<Entry extends Place>(all: readonly Entry[], field: Field, 
   return found;
 }
 
-function unknownEntry(field: Field, { database, name }: Place): ApiProblem {
+function unknownEntry(field: Field, { database, name }: Place, names: readonly string[] = []): ApiProblem {
   return notFound(
     "replication-unknown",
-    `No ${NOUNS[field]} '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}' is declared.`,
+    `No ${NOUNS[field]} '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}' is declared.${didYouMean(name, names)}`,
     `'guacamole ${field === "logicalSlots" ? "slot" : NOUNS[field]} list' shows the declared ones; others are left alone.`,
   );
 }

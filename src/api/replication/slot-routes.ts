@@ -1,4 +1,5 @@
 import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
+import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
@@ -49,7 +50,8 @@ export const slotRoutes = [
     change(call) {
       const { name } = call.params;
       const slots = declaredSlots(call.state.spec);
-      if (!slots.includes(name)) throw unknownSlot(slots);
+      const logical = declaredLogicalSlots(call.state.spec.declared).map((each) => each.name);
+      if (!slots.includes(name)) throw unknownSlot([...slots, ...logical.filter((each) => each !== name)]);
       const left = slots.filter((each) => each !== name);
       return changeSlots(call, left);
     },

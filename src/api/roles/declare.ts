@@ -11,8 +11,9 @@ import {
 import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
 import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, scopesText } from "../http/access.ts";
+import { askPrimary } from "../http/ask-primary.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
@@ -62,17 +63,15 @@ export async function requireSettings(
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges | null,
 ): Promise<void> {
-  const { reign, initialization, spec } = snapshot.state;
+  const { initialization, spec } = snapshot.state;
   const wanted = changes === null ? [] : newSessionSettings(spec.declared, changes);
   if (wanted.length === 0) return;
   const names = [...new Set(wanted.map(({ name }) => name))];
   const answer =
     initialization === null
       ? await askPrograms(ports, snapshot, names)
-      : reign === null || isUnreachable(snapshot, reign.primaryId)
-        ? null
-        : await ports.ask(reign.primaryId, READ_SETTINGS, { names });
-  if (answer?.ok !== true) return;
+      : await askPrimary(ports, snapshot, READ_SETTINGS, { names });
+  if (!answer.ok) return;
   for (const setting of wanted) {
     const flaw = validateSessionSetting(setting, answer.value);
     if (flaw !== null) throw invalidSpec(setting.kind, setting.owner, `settings: ${setting.name} ${flaw}`);

@@ -2,9 +2,11 @@
  * The routes of declared roles and databases (`roadmap/0007-declared-roles.md`). Both have the same seven; a
  * `DeclaredKind` describes the differences.
  */
+
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { didYouMean } from "../../base/nearest.ts";
+import type { DeclaredChanges, DeclaredSpec, RoleSpec } from "../../cluster/roles/declared.ts";
 import { DROP_TARGETS_LEVEL } from "../../cluster/roles/drop-targets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
@@ -25,6 +27,7 @@ type Requests<Request> = Readonly<Record<string, Request | null>>;
 type Text = readonly [summary: string, description?: string];
 type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
 type Drift = "correct" | "report";
+type Absence = Pick<RoleSpec, "isAbsent" | "isOnce">;
 
 export interface DeclaredKind<K extends Key, S extends Schemas> {
   readonly noun: "role" | "database";
@@ -149,17 +152,20 @@ async function declareAll<K extends Key, S extends Schemas>(
     drift,
   }: Declaration<Static<S["request"]>>,
 ): Promise<Prepared> {
-  const present: Readonly<Record<string, { readonly isAbsent?: true }>> =
-    state.spec.declared?.[kind.key] ?? {};
+  const present: Readonly<Record<string, Absence>> = state.spec.declared?.[kind.key] ?? {};
   const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
-  // Tools send their declarations again and again. That is no new order to drop whatever has the name now.
-  const isRepeatedDrop = ([name, spec]: [string, { readonly isAbsent?: true } | null]) =>
-    !isOrder && spec?.isAbsent === true && present[name]?.isAbsent === true;
-  const named = Object.fromEntries(Object.entries(specs).filter((each) => !isRepeatedDrop(each)));
+  const entries = Object.entries<Absence | null>(specs).flatMap(([name, spec]) => {
+    const isKeptAbsent = present[name]?.isAbsent === true && present[name].isOnce !== true;
+    // Tools send their declarations again and again. That is no new order to drop whatever has the name now.
+    if (!isOrder && spec?.isAbsent === true && isKeptAbsent) return [];
+    // An order does not weaken what a file has declared.
+    const isOnce = isOrder && kind.noun === "role" && !isKeptAbsent && state.featureLevel >= 8;
+    return [[name, isOnce ? { ...spec, isOnce } : spec] as const];
+  });
   const others = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
   const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
   return declare(ports, snapshot, {
-    [kind.key]: { ...gone, ...named },
+    [kind.key]: { ...gone, ...Object.fromEntries(entries) },
     ...(drift === undefined ? {} : { drift }),
     ...(isOrder && state.featureLevel >= DROP_TARGETS_LEVEL ? { isOrder } : {}),
   });
@@ -206,14 +212,14 @@ function requireDeclared<K extends Key, S extends Schemas>(
 ): SpecOf<K> {
   const specs = (spec.declared?.[key] ?? {}) as Readonly<Record<string, SpecOf<K>>>;
   const found = Object.hasOwn(specs, name) ? specs[name] : undefined;
-  if (found === undefined) throw notDeclared(noun, name);
+  if (found === undefined) throw notDeclared(noun, name, specs);
   return found;
 }
 
-export function notDeclared(noun: "role" | "database", name: string): ApiProblem {
+export function notDeclared(noun: "role" | "database", name: string, declared: object = {}): ApiProblem {
   return notFound(
     `${noun}-unknown`,
-    `No ${noun} '${name.slice(0, 80)}' is declared.`,
+    `No ${noun} '${name.slice(0, 80)}' is declared.${didYouMean(name, Object.keys(declared))}`,
     `'guacamole ${noun} list' shows the declared ones; others are left alone.`,
   );
 }

@@ -56,7 +56,7 @@ export const declared = section("declared", {
   whileUnset: () => null,
   show: ({ drift, roles = {}, databases = {} }, _state, hides) => ({
     drift: drift ?? ("correct" as const),
-    roles: mapValues(roles, (role) => describeRoleSpec(role, hides)),
+    roles: mapValues(splitOrders(roles).lasting, (role) => describeRoleSpec(role, hides)),
     databases: mapValues(databases, (database) => describeDatabaseSpec(database, hides)),
   }),
   read({ drift, roles = {}, databases = {} }, { state, caller, hasPasswords = false }) {
@@ -69,10 +69,13 @@ export const declared = section("declared", {
     return {
       revision: since,
       ...((drift ?? unsaidDrift(state)) === "report" ? { drift: "report" as const } : {}),
-      roles: mapValues(roles, (request, name) => {
-        const before = roleSpecOf(present, name);
-        return sameOr(before, { ...author, ...roleFrom(name, request, before) });
-      }),
+      roles: {
+        ...splitOrders(present?.roles).orders,
+        ...mapValues(roles, (request, name) => {
+          const before = roleSpecOf(present, name);
+          return sameOr(before, { ...author, ...roleFrom(name, request, before) });
+        }),
+      },
       databases: mapValues(databases, (request, name) => {
         const before = databaseSpecOf(present, name);
         return sameOr(before, { ...author, ...databaseFrom(name, request, before, hasPasswords) });
@@ -113,14 +116,26 @@ function unsaidDrift({ spec, epochFloor, declaredUnsureAtMs }: ClusterState): De
   return epochFloor === undefined && declaredUnsureAtMs === undefined ? undefined : spec.declared?.drift;
 }
 
-/** An earlier version with the present logins of rotated roles: a rollback must not bring back an expired password. */
+/** The drops that commands have ordered are no part of a file: as `state: absent` they would take every later role, too. */
+function splitOrders(roles: DeclaredSpec["roles"] = {}) {
+  const { orders = [], lasting = [] } = Object.groupBy(Object.entries(roles), ([, { isOnce }]) =>
+    isOnce === true ? "orders" : "lasting",
+  );
+  return { orders: Object.fromEntries(orders), lasting: Object.fromEntries(lasting) };
+}
+
+/**
+ * An earlier version with the present logins of rotated roles, and the present orders to drop one. A rollback must neither bring back an
+ * expired password, nor repeat a drop.
+ */
 export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
   if (earlier.declared?.roles === undefined) return earlier;
-  const roles = mapValues(earlier.declared.roles, (role, name) => ({
+  const roles = mapValues(splitOrders(earlier.declared.roles).lasting, (role, name) => ({
     ...withLogins(roleSpecOf(present.declared, name), role),
     since: role.since,
   }));
-  return { ...earlier, declared: { ...earlier.declared, roles } };
+  const { orders } = splitOrders(present.declared?.roles);
+  return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
 }
 
 /** An earlier version without its drops of objects that hold data, unless they are declared now: they meant the objects of that time. */

@@ -1,8 +1,8 @@
-import { err, type Result } from "../../base/result.ts";
+import type { Result } from "../../base/result.ts";
 import { DECLARED_REPORT } from "../../cluster/roles/calls.ts";
 import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
-import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { askPrimary } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
 /** Whether declarations are in effect, as the primary's member reports. */
@@ -12,19 +12,9 @@ export interface ItemState {
   readonly reason: string | null;
 }
 
-/** Asks the primary's member. The error says why the state is unknown. */
-export async function askReport(
-  ports: ApiPorts,
-  snapshot: ClusterSnapshot,
-): Promise<Result<DeclaredReport, string>> {
-  const { state } = snapshot;
-  const { reign } = state;
-  if (reign === null) return err(`there is no primary: ${firstStep(snapshot)}`);
-  const { primaryId } = reign;
-  const name = memberName(state, primaryId);
-  if (isUnreachable(snapshot, primaryId)) return err(`the primary ${name} cannot be reached`);
-  const report = await ports.ask(primaryId, DECLARED_REPORT, null);
-  return report.ok ? report : err(`the primary ${name} does not report it: ${report.error}`);
+/** The error says why the state is unknown. */
+export function askReport(ports: ApiPorts, snapshot: ClusterSnapshot) {
+  return askPrimary(ports, snapshot, DECLARED_REPORT, null);
 }
 
 /** Looks up the state of single items. */

@@ -5,7 +5,7 @@ import type { DatabaseRequest } from "./database-documents.ts";
 import type { RoleRequest } from "./role-documents.ts";
 
 export function describeRoleSpec(
-  { since: _, isTrusted: __, isAbsent, ...fields }: RoleSpec,
+  { since: _, isTrusted: __, isAbsent, isOnce, ...fields }: RoleSpec,
   hides?: Hides,
 ): RoleRequest {
   const { password, memberOf, settings, databaseSettings, rotation, logins: ___, ...rest } = fields;

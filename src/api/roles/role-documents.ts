@@ -161,6 +161,7 @@ export const RoleSchema = t.Object(
       ),
     }),
     logins: t.Optional(LoginsSchema),
+    isOnce: t.Optional(t.Boolean({ description: "The drop leaves a later role of this name" })),
   },
   { title: "Role" },
 );

@@ -51,7 +51,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
       "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
     ],
   },
-  dropText: "Drop the role, and drop it again should somebody create it: it is declared to be absent",
+  dropText: "Drop the role once: a later role of this name stays. `state: absent` drops that one too",
   specsOf: requestedRoles,
   describe: describeRole,
 };
@@ -59,7 +59,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
 export const roleRoutes = declaredRoutes(ROLES);
 
 function describeRole(name: string, role: RoleSpec, state: ItemState, now: string): RoleDocument {
-  const { logins, isAbsent, password } = role;
+  const { logins, isAbsent, isOnce, password } = role;
   const { password: _, ...fields } = describeRoleSpec(role);
   return {
     name,
@@ -70,6 +70,7 @@ function describeRole(name: string, role: RoleSpec, state: ItemState, now: strin
       ...fields,
       ...(password === undefined ? {} : { password: password === null ? "none" : "scram-sha-256" }),
     },
+    ...(isOnce && { isOnce }),
     ...(logins === undefined || isAbsent === true ? {} : { logins: describeLogins(name, logins, now) }),
   };
 }

@@ -101,7 +101,7 @@ async function changeRole(
   changed: (role: RoleFields) => RoleFields | Promise<RoleFields>,
 ): Promise<Prepared> {
   const found = roleSpecOf(state.spec.declared, name);
-  if (found === null || found.isAbsent === true) throw notDeclared("role", name);
+  if (found === null || found.isAbsent === true) throw notDeclared("role", name, state.spec.declared?.roles);
   const { since: _, isTrusted: __, ...spec } = found;
   const after = await changed(spec);
   requireRole(caller, name, after);

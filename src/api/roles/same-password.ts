@@ -9,7 +9,7 @@ import { guardedParts } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
-import { askStandings } from "../http/ask-standings.ts";
+import { askStandings } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/seal.ts";
 

@@ -48,6 +48,7 @@ import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replic
 import { slotRoutes } from "../replication/slot-routes.ts";
 import { breakGlassRoutes } from "../roles/break-glass-routes.ts";
 import { databaseRoutes } from "../roles/database-routes.ts";
+import { nameRoutes } from "../roles/name-routes.ts";
 import { passwordRoutes } from "../roles/password-routes.ts";
 import { roleCertificateRoutes } from "../roles/role-certificate-routes.ts";
 import { roleRoutes } from "../roles/role-routes.ts";
@@ -127,6 +128,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     passwordRoutes,
     roleCertificateRoutes,
     rotationRoutes,
+    nameRoutes,
     databaseRoutes,
     breakGlassRoutes,
     policyRoutes,

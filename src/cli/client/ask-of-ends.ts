@@ -12,6 +12,12 @@ export const YES_TO_PUTTING_OUT = [
   "do not ask on a terminal before this locks a role out of the poolers",
 ] as const;
 
+/** For a command that also checks its names. */
+export const YES_TO_NAMES = [
+  "--yes",
+  "do not ask on a terminal about an unknown name, or before this locks a role out of the poolers",
+] as const;
+
 /** For a command that has no other use for `--yes`. */
 export const YES_TO_ENDS = [
   "--yes",

@@ -5,6 +5,7 @@ import type {
   TokenExplanationDocument,
 } from "../../api/identity/identity-documents.ts";
 import type { Sent } from "../../api/server/typed-request.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { SCOPES } from "../../cluster/identity/identity.ts";
 import {
   askAndPrint,
@@ -117,10 +118,11 @@ function removeCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       await change(ports, client, options, (providers) => {
-        if (!providers.some((each) => each.name === name))
+        const names = providers.map((each) => each.name);
+        if (!names.includes(name))
           throw new CliError(
             EXIT.refused,
-            "No identity provider has this name; nothing was changed.",
+            `No identity provider has this name; nothing was changed.${didYouMean(name, names)}`,
             "See 'guacamole identity-provider list'.",
           );
         return providers.filter((each) => each.name !== name);

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { TokenDocument } from "../../api/identity/token-documents.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { SCOPES } from "../../cluster/identity/identity.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -89,9 +90,10 @@ function revokeCommand(ports: CliPorts) {
 function idOf(name: string, tokens: readonly TokenDocument[]): string {
   const meant = tokens.find((token) => token.id === name) ?? tokens.find((token) => token.name === name);
   if (meant !== undefined) return meant.id;
+  const names = tokens.flatMap((token) => token.name ?? []);
   throw new CliError(
     EXIT.refused,
-    "No token has this name or id; nothing was changed.",
+    `No token has this name or id; nothing was changed.${didYouMean(name, names)}`,
     "See 'guacamole token list'.",
   );
 }

@@ -1,6 +1,7 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { Sent } from "../../api/server/typed-request.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { YES_TO_ENDS } from "../client/ask-of-ends.ts";
 import {
   type ClientOptions,
@@ -113,12 +114,14 @@ function showCommand(ports: CliPorts) {
         isDetailed ? { name: names.join(",") } : { all: options.all },
       );
       const unknown = isDetailed ? unknownIn(seen) : [];
-      if (unknown.length > 0)
+      if (unknown[0] !== undefined) {
+        const all = (await readParameters(client, { all: true })).parameters.map(({ name }) => name);
         throw new CliError(
           EXIT.refused,
-          `${unknown.join(", ")}: unknown parameter`,
+          `${unknown.join(", ")}: unknown parameter.${didYouMean(unknown[0], all)}`,
           "'guacamole config show --all' lists all of them. Those of an extension appear when its library is loaded.",
         );
+      }
       const widthMax = ports.terminal.widthMax();
       printResult(ports, options.output, seen, (shown) => renderParameters(shown, { isDetailed, widthMax }));
     });

@@ -1,6 +1,7 @@
 import type { PooledRoleDocument } from "../../api/pooler/pooled-role-routes.ts";
 import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
+import { checkNames } from "../client/check-names.ts";
 import { openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -26,6 +27,7 @@ export function admitCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await checkNames(ports, client, options, ["hint", "role", name]);
       const admit = options.revoke !== true;
       const read = () => client.get("/v1/pooler/roles/:name", { params: { name } });
       // An admission would wait for whichever role gets that name.

@@ -1,5 +1,7 @@
 /** The commands that end connections on all hosts. */
+
 import type { EndedDocument } from "../../api/pooler/connection-routes.ts";
+import { checkNames } from "../client/check-names.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -20,6 +22,7 @@ export function reconnectCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole pooler reconnect orders")
     .action(async (database, options) => {
       const client = await openClient(ports, options);
+      if (database !== undefined) await checkNames(ports, client, options, ["tell", "database", database]);
       const body = database === undefined ? {} : { database };
       const answer = await client.post("/v1/pooler/reconnect", {
         body,
@@ -46,6 +49,7 @@ export function disconnectCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole role disconnect app")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await checkNames(ports, client, options, ["hint", "role", name]);
       await warnFirst(
         ports,
         options,

@@ -3,6 +3,7 @@ import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { POOL_MODES, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { RESET_IS_OFF } from "../../cluster/pooler/reset-default.ts";
+import { checkNames } from "../client/check-names.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -114,6 +115,12 @@ Examples:
       requireChange({ mode, ...sizes }, "See 'guacamole pooler set --help'.");
       const choice = mode === undefined ? null : choiceOf(mode, options.role);
       const client = await openClient(ports, options);
+      if (choice?.role !== undefined)
+        await checkNames(ports, client, options, [
+          choice.mode === null ? "tell" : "need",
+          "role",
+          choice.role,
+        ]);
       const read = () => client.get("/v1/pooler");
       const chosen = choice === null ? {} : await announce(ports, options, choice, await read());
       await announceGuards(ports, options, () => client.get("/v1/pooler"));

@@ -8,7 +8,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";
 import { list } from "../client/typed-values.ts";
-import { awaitDropped, renderEntries } from "./replicated-entry.ts";
+import { awaitDropped, renderEntries, renderOutcome } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/publications";
 const ONE = `${PATH}/:database/:name` as const;
@@ -80,11 +80,13 @@ Examples:
         const tried = await client.put(ONE, { params, body, query: { dryRun: true } });
         return printResult(ports, options.output, tried, renderTried);
       }
+      const all = await client.get(PATH);
       const saved = await client.put(ONE, { params, body });
       const shown = options.wait
         ? await awaitDeclared(ports, "publication", () => client.get(ONE, { params }))
         : saved;
-      printResult(ports, options.output, shown, (one) => render([one]));
+      const outcome = renderOutcome("publication", saved, all);
+      printResult(ports, options.output, shown, (one) => outcome + render([one]));
     });
 }
 

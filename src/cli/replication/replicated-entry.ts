@@ -1,5 +1,7 @@
 /** Shared by `guacamole publication` and `guacamole subscription`. */
 
+import { isSameJson } from "../../base/json-hash.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { DECLARED_MS_MAX, type DeclaredDocument } from "../client/await-declared.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
@@ -8,6 +10,8 @@ import { waitUntil } from "../client/wait.ts";
 export interface Entry extends DeclaredDocument {
   readonly database: string;
   readonly name: string;
+  /** Null: it is being dropped. */
+  readonly wish: object | null;
 }
 
 /** The parameters of an entry's path. */
@@ -18,6 +22,25 @@ export interface Place {
 
 export function isAt({ database, name }: Place, entry: Entry): boolean {
   return entry.database === database && entry.name === name;
+}
+
+/** As `didYouMean`, among the entries of the same database. */
+export function similarEntry({ database, name }: Place, all: readonly Entry[]): string {
+  const names = all.flatMap((each) => (each.database === database ? each.name : []));
+  return didYouMean(name, names);
+}
+
+/** What `set` has done, in a line. @param all the entries before it. */
+export function renderOutcome(
+  noun: string,
+  saved: Entry,
+  all: readonly Entry[],
+  hasPassword = false,
+): string {
+  const before = all.find((each) => isAt(saved, each))?.wish ?? null;
+  if (before === null) return `Added the ${noun} ${saved.name}.${similarEntry(saved, all)}\n`;
+  const isSame = !hasPassword && isSameJson(before, saved.wish);
+  return `${isSame ? "Nothing changed for" : "Changed"} the ${noun} ${saved.name}.\n`;
 }
 
 /**

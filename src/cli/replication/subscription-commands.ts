@@ -9,7 +9,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { awaitDropped, isAt, type Place, renderEntries } from "./replicated-entry.ts";
+import { awaitDropped, isAt, renderEntries, renderOutcome, similarEntry } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/subscriptions";
 const ONE = `${PATH}/:database/:name` as const;
@@ -87,11 +87,15 @@ function setCommand(ports: CliPorts) {
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
       const params = { database, name };
-      const before = await presentRequest(client, params);
+      const all = await client.get(PATH);
+      const before = all.find((each) => isAt(params, each))?.wish ?? null;
       const source = options.from === undefined ? before?.source : sourceOf(options.from);
       const publications = options.publication ?? before?.publications;
       if (source === undefined || publications === undefined)
-        throw new CliError(EXIT.usage, "a new subscription needs --from and --publication");
+        throw new CliError(
+          EXIT.usage,
+          `a new subscription needs --from and --publication.${similarEntry(params, all)}`,
+        );
       const { user = before?.source.user, copy, state } = options;
       const { tls = options.caFile === undefined ? before?.source.tls : "verify-full" } = options;
       const { caFile = tls === "verify-full" ? before?.source.caFile : undefined } = options;
@@ -108,7 +112,9 @@ function setCommand(ports: CliPorts) {
         isEnabled: state === undefined ? before?.isEnabled : state === "running",
         password: password ?? undefined,
       };
-      await showChanged(ports, client, await client.put(ONE, { params, body }), options);
+      const saved = await client.put(ONE, { params, body });
+      const outcome = renderOutcome("subscription", saved, all, password !== null);
+      await showChanged(ports, client, saved, options, outcome);
     });
 }
 
@@ -123,9 +129,13 @@ function passwordCommand(ports: CliPorts) {
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
       const params = { database, name };
-      const before = await presentRequest(client, params);
+      const all = await client.get(PATH);
+      const before = all.find((each) => isAt(params, each))?.wish ?? null;
       if (before === null)
-        throw new CliError(EXIT.refused, `There is no subscription ${name} in ${database}.`);
+        throw new CliError(
+          EXIT.refused,
+          `There is no subscription ${name} in ${database}.${similarEntry(params, all)}`,
+        );
       const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
       const saved = await client.put(ONE, { params, body: { ...before, password } });
@@ -174,15 +184,11 @@ async function showChanged(
   client: Client,
   saved: SubscriptionDocument,
   options: WaitOptions,
+  outcome = "",
 ): Promise<void> {
   const read = () => client.get(ONE, { params: saved });
   const shown = options.wait ? await awaitDeclared(ports, "subscription", read) : saved;
-  printResult(ports, options.output, shown, (one) => render([one]));
-}
-
-/** Null: it is new. */
-async function presentRequest(client: Client, place: Place): Promise<SubscriptionRequest | null> {
-  return (await client.get(PATH)).find((each) => isAt(place, each))?.wish ?? null;
+  printResult(ports, options.output, shown, (one) => outcome + render([one]));
 }
 
 /** `host:port,host:port/database`, or a database of this cluster. */

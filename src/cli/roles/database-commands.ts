@@ -1,13 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
 import { mapValues } from "../../base/records.ts";
-import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
+import { YES_TO_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
+import { named } from "../client/check-names.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";
 import { each, given, list, pairs, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, declaredCommands } from "./declared-commands.ts";
+import { ABSENT, declaredCommands, type Names } from "./declared-commands.ts";
 import { grantCommand, grantPhrases } from "./grant-command.ts";
 
 const ONE = "/v1/access/databases/:name";
@@ -34,7 +35,11 @@ export function databaseCommand(ports: CliPorts) {
     )
     .addCommand(databases.list, { isDefault: true })
     .addCommand(databases.show)
-    .addCommand(setOptions().action((name, options) => databases.change(name, options, requestOf(options))))
+    .addCommand(
+      setOptions().action((name, options) =>
+        databases.change(namesOf(name, options), options, requestOf(options)),
+      ),
+    )
     .addCommand(grantCommand(databases.change))
     .addCommand(databases.drop)
     .addCommand(databases.forget);
@@ -63,7 +68,7 @@ function setOptions() {
       "--grant <role=privileges...>",
       "exactly these privileges (connect, create, temporary); the role public means everybody",
     )
-    .option(...YES_TO_PUTTING_OUT)
+    .option(...YES_TO_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant public= app=connect,temporary\n  guacamole database set sales --set 'search_path=reports, public'",
@@ -72,6 +77,20 @@ function setOptions() {
 
 type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
 type Privilege = NonNullable<DatabaseRequest["privileges"]>[string][number];
+
+function namesOf(name: string, options: SetOptions): Names {
+  const schemas = pairs(options.schema, ":", "");
+  const owners = Object.values(schemas).filter((role) => role !== "");
+  return [
+    ["hint", "database", name],
+    ...named("need", "database", options.template),
+    ...named("need", "role", options.owner, owners, Object.keys(pairs(options.grant))),
+    ...named("need", "available extension", Object.keys(pairs(options.extension, ":", ""))),
+    ...named("tell", "extension", options.withoutExtensions),
+    ...named("hint", "schema", Object.keys(schemas)),
+    ...named("tell", "schema", options.withoutSchemas),
+  ];
+}
 
 /**
  * A new field of a database needs an option here, or an entry in the list of those without one. Otherwise this does

@@ -1,6 +1,9 @@
 /** Shared by `guacamole role` and `guacamole database`: list, show, drop and forget, and the sending of changes. */
 
+import { isSameJson } from "../../base/json-hash.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
 import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
+import { checkNames, type Named } from "../client/check-names.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -8,6 +11,7 @@ import {
   printResult,
   type WaitOptions,
 } from "../client/client-command.ts";
+import { isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
@@ -15,6 +19,8 @@ import { warnFirst, YES } from "../client/warn-first.ts";
 
 interface Item extends DeclaredDocument {
   readonly name: string;
+  readonly wish: object;
+  readonly isOnce?: boolean;
 }
 
 interface Items {
@@ -45,14 +51,18 @@ export interface DeclaredNoun<One extends Item, Many extends Items, Request = ne
   readonly afterForget?: (client: Client, name: string) => Promise<void>;
 }
 
-/** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
-export type Change<Request> = (name: string, options: WaitOptions, body: Request) => Promise<void>;
+/** The names in a command. The first is that of the role or database itself. */
+export type Names = readonly [Named, ...Named[]];
 
-/** The same for a change that `send` makes. */
+/** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
+export type Change<Request> = (names: Names, options: WaitOptions, body: Request) => Promise<void>;
+
+/** The same for a change that `send` makes. `done` says what it does to one that exists, if the declaration does not show that. */
 export type ChangeBy<One> = (
-  name: string,
+  names: Names,
   options: WaitOptions,
   send: (client: Client) => Promise<One>,
+  done?: string,
 ) => Promise<void>;
 
 export function declaredCommands<One extends Item, Many extends Items, Request>(
@@ -63,15 +73,25 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   const render = (one: One) => renderOne(kind, one);
   const renderAll = (many: Many) => renderMany(kind, many);
 
-  const change: Change<Request> = (name, options, body) =>
-    changeBy(name, options, (client) => kind.patch(client, name, body));
+  const change: Change<Request> = (names, options, body) =>
+    changeBy(names, options, (client) => kind.patch(client, names[0][2], body));
 
-  const changeBy: ChangeBy<One> = async (name, options, send) => {
+  const changeBy: ChangeBy<One> = async (names, options, send, done) => {
+    const [[, , name]] = names;
     const client = await openClient(ports, options);
+    const existed = await checkNames(ports, client, options, ...names);
+    const read = () => kind.read(client, name);
+    const before = existed ? await read().catch(unlessUndeclared) : null;
     const declared = await send(client);
-    const shown = options.wait ? await awaitDeclared(ports, noun, () => kind.read(client, name)) : declared;
-    printResult(ports, options.output, shown, render);
+    const shown = options.wait ? await awaitDeclared(ports, noun, read) : declared;
+    const verb = existed ? (done ?? verbOf(before, declared)) : "Created";
+    const isSeen = existed !== undefined && shown.state === "in-force";
+    const outcome = isSeen ? `${verb} the ${noun} ${name}.\n` : "";
+    printResult(ports, options.output, shown, (one) => outcome + render(one));
   };
+
+  const unlessUndeclared = (error: unknown) =>
+    isProblem(error, `${noun}-unknown`) ? null : Promise.reject(error);
 
   const list = clientCommand("list")
     .summary(`list the ${noun}s that guacamole manages, and whether the primary has them`)
@@ -98,11 +118,12 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
     .addHelpText("after", `\nExample:\n  guacamole ${noun} drop old_${example}`)
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      const existed = await checkNames(ports, client, options, ["tell", noun, name]);
       await warnFirst(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
       const read = () => kind.read(client, name);
       const shown = options.wait ? await awaitDeclared(ports, noun, read) : await read();
-      printResult(ports, options.output, shown, render);
+      printResult(ports, options.output, shown, (one) => renderOne(kind, one, existed));
     });
 
   const forget = clientCommand("forget")
@@ -129,9 +150,30 @@ const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {
   unknown: "may not be applied yet",
 };
 
-function renderOne<One extends Item, Many extends Items>(kind: DeclaredNoun<One, Many>, one: One): string {
+/** What a change has done to a role or database that existed. A masked value may differ without showing it. */
+function verbOf(before: Item | null, { wish }: Item): string {
+  if (before === null) return "Now managing";
+  if (before.state !== "in-force" || !isSameJson(before.wish, wish)) return "Changed";
+  return JSON.stringify(wish).includes(MASK) ? "Applied the settings of" : "Nothing changed for";
+}
+
+/** Whether a later role of this name is dropped too. */
+function isKeptAbsent({ noun }: { readonly noun: string }, { isOnce }: Item): boolean {
+  return noun === "role" && isOnce !== true;
+}
+
+/** @param existed before this command's drop. Undefined: that is not known. */
+function renderOne<One extends Item, Many extends Items>(
+  kind: DeclaredNoun<One, Many>,
+  one: One,
+  existed?: boolean,
+): string {
   const declared = kind.summaryOf(one);
-  if (declared === ABSENT && one.state === "in-force") return `${one.name} is dropped.\n`;
+  if (declared === ABSENT && one.state === "in-force") {
+    const fact = existed ? "is dropped" : `does not exist${existed === false ? ": nothing was dropped" : ""}`;
+    const later = ` A later role of this name is dropped too, until you run 'guacamole role forget'.`;
+    return `${one.name} ${fact}.${isKeptAbsent(kind, one) ? later : ""}\n`;
+  }
   const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
   if (declared === ABSENT && one.state === "drift") return `${one.name} exists${reason}\n`;
   if (declared === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
@@ -139,7 +181,9 @@ function renderOne<One extends Item, Many extends Items>(kind: DeclaredNoun<One,
 }
 
 function renderMany<One extends Item, Many extends Items>(kind: DeclaredNoun<One, Many>, many: Many): string {
-  const items = kind.itemsOf(many);
+  const isOver = (one: One) =>
+    kind.summaryOf(one) === ABSENT && one.state === "in-force" && !isKeptAbsent(kind, one);
+  const items = kind.itemsOf(many).filter((one) => !isOver(one));
   const { drift, detail, corrected } = many;
   const rows = items.map((one) => [
     one.name,

@@ -1,4 +1,5 @@
 /** `guacamole database grant`: privileges on present and future objects. */
+
 import { Option } from "@commander-js/extra-typings";
 import type { DatabaseRequest } from "../../api/roles/database-documents.ts";
 import {
@@ -9,6 +10,7 @@ import {
   type ObjectKind,
   type ObjectPrivilege,
 } from "../../cluster/roles/grants.ts";
+import { named as namesOf } from "../client/check-names.ts";
 import { clientCommand } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { checkedByServer } from "../client/typed-client.ts";
@@ -38,13 +40,20 @@ export function grantCommand(change: Change<DatabaseRequest>) {
       "--named <objects...>",
       "only these objects; functions with their types, columns with their table: 'total(integer, text)' 'people(name)'",
     )
-    .option("--made-by <role>", "for objects that this role creates from now on (default privileges)");
+    .option("--made-by <role>", "for objects that this role creates from now on (default privileges)")
+    .option("--yes", "do not ask on a terminal about an unknown database, schema or role");
   return withWait(command, "the primary has the change", COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
     )
-    .action((name, privileges, options) => change(name, options, requestOf(privileges, options)));
+    .action((name, privileges, options) => {
+      const others = [
+        ...namesOf("change", "schema", options.in),
+        ...namesOf("need", "role", options.to, options.madeBy),
+      ];
+      return change([["change", "database", name], ...others], options, requestOf(privileges, options));
+    });
 }
 
 interface GrantOptions {

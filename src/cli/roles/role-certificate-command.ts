@@ -6,6 +6,7 @@ import type {
   RoleCertificatesDocument,
 } from "../../api/roles/role-certificate-documents.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { checkNames } from "../client/check-names.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -52,6 +53,7 @@ Examples:
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await checkNames(ports, client, options, ["tell", "role", name]);
       const sign = (csrPem: string) =>
         client.post(PATH, { params: { name }, body: { csrPem, forSeconds: options.for }, takesKey: false });
       if (options.csr !== undefined) {
@@ -81,6 +83,7 @@ function listCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      if (name !== undefined) await checkNames(ports, client, options, ["tell", "role", name]);
       const listed =
         name === undefined
           ? await client.get("/v1/access/role-certificates")
@@ -111,6 +114,7 @@ Examples:
       if ((serial === undefined) === (options.all !== true))
         throw new CliError(EXIT.usage, "Name a serial number, or use --all.");
       const client = await openClient(ports, options);
+      await checkNames(ports, client, options, ["hint", "role", name]);
       const revoked =
         serial === undefined
           ? await client.delete(PATH, { params: { name } })

@@ -1,8 +1,9 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { RoleDocument, RoleRequest } from "../../api/roles/role-documents.ts";
 import { SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
+import { YES_TO_NAMES } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
+import { named } from "../client/check-names.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
@@ -10,7 +11,7 @@ import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
 import { disconnectCommand } from "../pooler/connection-commands.ts";
-import { ABSENT, type ChangeBy, declaredCommands } from "./declared-commands.ts";
+import { ABSENT, type ChangeBy, declaredCommands, type Names } from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
 
@@ -22,7 +23,7 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, and drops it again if somebody creates it, but not after a restore. A role that owns objects is not dropped: the output says what to do first.",
+      "Drops a role, once: a restored or later role with that name is kept, unless the spec declares it absent. A role that owns objects is not dropped: the output says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ONE, { params: { name } }),
@@ -40,7 +41,11 @@ export function roleCommand(ports: CliPorts) {
     )
     .addCommand(roles.list, { isDefault: true })
     .addCommand(roles.show)
-    .addCommand(setOptions().action((name, options) => roles.change(name, options, requestOf(options))))
+    .addCommand(
+      setOptions().action((name, options) =>
+        roles.change(namesOf(name, options), options, requestOf(options)),
+      ),
+    )
     .addCommand(passwordCommand(ports, roles.changeBy))
     .addCommand(rotateCommand(ports))
     .addCommand(overlapCommand(ports))
@@ -80,7 +85,7 @@ function setOptions() {
     .option("--set <name=value...>", "set a parameter for new sessions")
     .option("--reset <names>", "remove these parameters", list)
     .addOption(new Option("--in-database <database>", "apply --set and --reset only in this database"))
-    .option(...YES_TO_PUTTING_OUT)
+    .option(...YES_TO_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role set sales_read\n  guacamole role set app --login --member-of sales_read --connection-limit 50\n  guacamole role set app --set statement_timeout=30s --set 'search_path=app, public'\n  guacamole role set contractor --valid-until 2027-01-31T18:00:00+01:00",
@@ -96,18 +101,29 @@ function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
     .argument("<role>", "the role's name")
     .option("--stdin", "read the password from the first line of standard input")
     .option("--none", "remove the password: logins with a password fail")
-    .option(...YES_TO_PUTTING_OUT)
+    .option(...YES_TO_NAMES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role password app\n  pass show app | guacamole role password app --stdin\n  guacamole role password app --none",
     )
     .action(async (name, options) => {
       const password = options.none === true ? null : await readPassword(ports, options.stdin === true);
-      await changeBy(name, options, (client) => sendPassword(client, name, password));
+      const send = (client: Client) => sendPassword(client, name, password);
+      const done = `${password === null ? "Removed" : "Set"} the password of`;
+      await changeBy([["change", "role", name]], options, send, done);
     });
 }
 
 type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+
+function namesOf(name: string, options: SetOptions): Names {
+  return [
+    ["hint", "role", name],
+    ...named("need", "role", options.memberOf, options.adminOf),
+    ...named("tell", "role", options.notMemberOf),
+    ...named("need", "database", options.inDatabase),
+  ];
+}
 
 /**
  * A new field of a role needs an option here, or an entry in the list of those without one. Otherwise this does not

@@ -1,5 +1,7 @@
 /** Changes of single items in an ordered list, such as rules for connections: found by name or number, added, moved, removed. */
+
 import { hashJson } from "../../base/json-hash.ts";
+import { nearest } from "../../base/nearest.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 /** An item of a list. */
@@ -44,9 +46,14 @@ export class ItemFinder {
 
   #named(items: readonly ListItem[], name: string): Result<number, ItemProblem> {
     const index = items.findIndex((item) => item.name === name);
-    return index === -1
-      ? err({ kind: "unknown", message: `no ${this.#noun} has the name '${name.slice(0, 40)}'` })
-      : ok(index);
+    if (index !== -1) return ok(index);
+    const names = items.flatMap((item) => item.name ?? []);
+    const meant = nearest(name, names);
+    const similar = meant === null ? "" : `, but one is called '${meant}'`;
+    return err({
+      kind: "unknown",
+      message: `no ${this.#noun} has the name '${name.slice(0, 40)}'${similar}`,
+    });
   }
 
   #numbered(items: readonly ListItem[], number: number): Result<number, ItemProblem> {

@@ -8,6 +8,7 @@ import type { MemberAddresses, VotingChoice } from "../member.ts";
 import type { RestartStep } from "../members/restart.ts";
 import type { FreedReplay } from "../replication/freed-replay.ts";
 import type { BreakGlassEnd } from "../roles/break-glass.ts";
+import type { DroppedRoles } from "../roles/drop-targets.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 
 export type EventName = keyof EventFields;
@@ -123,6 +124,7 @@ export interface EventFields {
   readonly "break-glass.local-opened": LocalAccessFields;
   readonly "break-glass.local-closed": LocalAccessFields;
   readonly "break-glass.left-behind": { role: string; names: string };
+  readonly "role.dropped": DroppedRoles;
   readonly "role.certificate": { role: string; serial: string; expiresAtMs: number };
   /** `role`: the first one; `unnamed`: how many more there are. `serial`: null for several certificates. */
   readonly "role.certificate-revoked": {

@@ -1,5 +1,5 @@
 /** Keeps the targets of declared drops in the cluster state. */
-import { type Applied, accept, type ChangeOf } from "../applied.ts";
+import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
 import type { Change, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { databaseSpecOf } from "./declared.ts";
@@ -9,6 +9,7 @@ import {
   declaredDrops,
   dropOf,
   holdsData,
+  meansOneObject,
   placeOfDrop,
 } from "./drop-targets.ts";
 
@@ -16,10 +17,11 @@ import {
 const FORGOTTEN_MAX = 1_000;
 
 /** The first note of a drop's target stands. */
-export function noteDrops(state: ClusterState, _command: Command, change: ChangeOf<"note-drops">): Applied {
+export function noteDrops(state: ClusterState, command: Command, change: ChangeOf<"note-drops">): Applied {
   const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
   const noted = Object.entries(change.targets).filter(([key]) => keys.has(key));
-  return accept(withTargets(state, { ...Object.fromEntries(noted), ...state.dropTargets }));
+  const events = change.dropped === undefined ? [] : [event(command, "role.dropped", change.dropped)];
+  return accept(withTargets(state, { ...Object.fromEntries(noted), ...state.dropTargets }), ...events);
 }
 
 /** After any command: passes targets on to drops that are declared again, and ends the drops that meant other data. */
@@ -63,7 +65,7 @@ export function withDropsFollowed(before: ClusterState | null, change: Change, a
     .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
     .slice(0, FORGOTTEN_MAX);
   const entries = [...declared, ...forgotten].flatMap((drop) => {
-    const target = isOtherData || (isUnnoted && holdsData(drop)) ? null : drop.target;
+    const target = isOtherData || (isUnnoted && meansOneObject(drop)) ? null : drop.target;
     return target === undefined ? [] : [[drop.key, target] as const];
   });
   return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };

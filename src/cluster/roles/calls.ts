@@ -1,6 +1,6 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import { ENDING_MS_MAX, type Ended } from "../pooler/renewal.ts";
-import type { DeclaredReport } from "./catalog.ts";
+import type { DeclaredReport, ObjectNames } from "./catalog.ts";
 
 /** Whether a member has the declared roles and databases. */
 export const DECLARED_REPORT = hostCall({
@@ -8,6 +8,14 @@ export const DECLARED_REPORT = hostCall({
   deadlineMs: 3_000,
   request: nothing,
   answer: trusted<DeclaredReport>,
+});
+
+/** The names on a member's server, and in one of its databases. */
+export const OBJECT_NAMES = hostCall({
+  method: "object-names",
+  deadlineMs: 3_000,
+  request: trusted<{ readonly database: string | null }>,
+  answer: trusted<ObjectNames>,
 });
 
 /** Of the sessions of some roles on one server. */

@@ -98,6 +98,7 @@ export interface ObservedDefaults {
 }
 
 export interface ObservedRole extends Readonly<Record<RoleFlag, boolean>> {
+  readonly oid: number;
   readonly connectionLimit: number;
   /** UTC with milliseconds. Null: no expiry. */
   readonly validUntil: string | null;
@@ -289,3 +290,8 @@ export interface DeclaredReport {
   /** The latest ones, oldest first. */
   readonly corrected: readonly CorrectedDrift[];
 }
+
+/** The names on a server, by kind. `schema` and `extension` are those of one database, and absent if it was not read. */
+export type ObjectNames = Readonly<
+  Partial<Record<"role" | "database" | "schema" | "extension" | "available extension", string[]>>
+>;

@@ -48,7 +48,7 @@ export function validateName(name: string): string | null {
 
 /** What is wrong with a declaration, in a sentence. Null: nothing that can be found without a server. */
 export function validateRole(role: RoleFields): string | null {
-  const { isAbsent, isTrusted: _, logins: __, password, connectionLimit = -1, ...rest } = role;
+  const { isAbsent, isOnce, isTrusted: _, logins: __, password, connectionLimit = -1, ...rest } = role;
   if (isAbsent === true) {
     const isAlone = password === undefined && role.connectionLimit === undefined && isEmpty(rest);
     return isAlone ? null : "a role that is to be dropped has no other fields";

@@ -28,6 +28,8 @@ export interface RoleSpec {
   readonly isTrusted?: true;
   /** The role is to be dropped. The declaration has no other fields then. */
   readonly isAbsent?: true;
+  /** A command has ordered the drop, so it means one role, and a later role of that name stays. From feature level 8 on. */
+  readonly isOnce?: true;
   readonly login?: boolean;
   readonly superuser?: boolean;
   readonly createdb?: boolean;
@@ -54,7 +56,7 @@ export interface RoleSpec {
 }
 
 /** The fields that a request can declare. The other fields of a `RoleSpec` are guacamole's own notes. */
-export type RoleField = Exclude<keyof RoleSpec, "since" | "isTrusted" | "isAbsent" | "logins">;
+export type RoleField = Exclude<keyof RoleSpec, "since" | "isTrusted" | "isAbsent" | "isOnce" | "logins">;
 export type DatabaseField = Exclude<keyof DatabaseSpec, "since" | "isTrusted" | "isAbsent">;
 
 /** The role itself, or one of its two logins. */

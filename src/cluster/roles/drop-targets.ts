@@ -4,9 +4,13 @@
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { DeclaredSpec } from "./declared.ts";
+import { loginName } from "./login-pair.ts";
 
-/** By `DeclaredDrop.key`: the OID of the object. Null: the drop takes nothing any more. */
+/** By `DeclaredDrop.key`: the OID of the object; 0: there was no such role. Null: the drop takes nothing any more. */
 export type DropTargets = Readonly<Record<string, number | null>>;
+
+/** The first few names, and how many more there are. */
+export type DroppedRoles = { readonly names: string; readonly unnamed: number };
 
 /** An order to drop something. */
 export interface DeclaredDrop {
@@ -15,14 +19,21 @@ export interface DeclaredDrop {
   readonly name: string;
   /** The database that has the object. Null: the whole server has it. */
   readonly inside: string | null;
+  /** As in `RoleSpec`. */
+  readonly isOnce?: true;
 }
 
 /** From here on the cluster state has the targets. */
 export const DROP_TARGETS_LEVEL = 7;
 
-/** Objects that can hold data. A later object of another sort is dropped again, since the drop of one with contents fails. */
+/** Objects that can hold data. The drop of any other object fails if it has contents. */
 export function holdsData({ sort }: DeclaredDrop): boolean {
   return sort === "database" || sort === "extension";
+}
+
+/** Whether the drop leaves a later object of the same name. */
+export function meansOneObject(drop: DeclaredDrop): boolean {
+  return holdsData(drop) || drop.isOnce === true;
 }
 
 /** Names the object of a drop, whenever that was declared. */
@@ -53,9 +64,11 @@ export function declaredDrops({ roles = {}, databases = {} }: Partial<DeclaredSp
     inside,
   });
   return [
-    ...Object.entries(roles).flatMap(([name, { isAbsent, since }]) =>
-      isAbsent === true ? [drop("role", name, null, since)] : [],
-    ),
+    ...Object.entries(roles).flatMap(([name, { isAbsent, isOnce, logins, since }]) => {
+      if (isOnce === undefined) return isAbsent === true ? [drop("role", name, null, since)] : [];
+      const all = logins === undefined ? [name] : [name, loginName(name, "a"), loginName(name, "b")];
+      return all.map((each) => ({ ...drop("role", each, null, since), isOnce }));
+    }),
     ...Object.entries(databases).flatMap(([database, spec]) => {
       if (spec.isAbsent === true) return [drop("database", database, null, spec.since)];
       return (["extension", "schema", "publication", "subscription"] as const).flatMap((sort) =>

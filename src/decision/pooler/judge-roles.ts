@@ -117,6 +117,7 @@ function afterDeclaring(
 
 /** PostgreSQL's defaults. */
 const NEW_ROLE: ObservedRole = {
+  oid: 0,
   ...{ login: false, superuser: false, createdb: false, createrole: false, replication: false },
   ...{ bypassrls: false, inherit: true, connectionLimit: -1, validUntil: null, password: null },
   ...{ memberOf: [], settings: new Map(), databaseSettings: new Map() },

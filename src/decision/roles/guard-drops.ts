@@ -1,11 +1,11 @@
 /** Lets a drop take only the object that it was declared for. Pure. */
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
-import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
   type DeclaredDrop,
   type DropTargets,
   declaredDrops,
-  holdsData,
+  meansOneObject,
   placeOfDrop,
 } from "../../cluster/roles/drop-targets.ts";
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
@@ -19,48 +19,57 @@ export function newTargets(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   noted: DropTargets,
-  isStale: (database: string) => boolean,
+  isStale: (drop: DeclaredDrop) => boolean,
 ): DropTargets {
   const found = declaredDrops(declared).flatMap((drop) => {
-    const oid = holdsData(drop) && noted[drop.key] === undefined ? oidOf(drop, observed) : undefined;
-    return oid === undefined ? [] : [[drop.key, isStale(drop.inside ?? drop.name) ? null : oid] as const];
+    const oid = meansOneObject(drop) && noted[drop.key] === undefined ? oidOf(drop, observed) : undefined;
+    return oid === undefined ? [] : [[drop.key, isStale(drop) ? null : oid] as const];
   });
   return Object.fromEntries(found);
 }
 
-/** The plan without the drops of restored or later objects, which it reports. */
+/**
+ * The plan without the drops of restored or later objects, which it reports. A role that is known to be a later one is no problem:
+ * `replaced` names the declarations that have nothing left to drop, and are to end.
+ */
 export function withDropsGuarded(
   plan: CatalogPlan,
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   targets: DropTargets,
-): CatalogPlan {
+): CatalogPlan & { readonly replaced: readonly string[] } {
   const isKept = (drop: DeclaredDrop) =>
-    targets[drop.key] === null || (holdsData(drop) && targets[drop.key] !== oidOf(drop, observed));
+    targets[drop.key] === null || (meansOneObject(drop) && targets[drop.key] !== oidOf(drop, observed));
   const kept = new Map(
     declaredDrops(declared)
       .filter(isKept)
       .map((drop) => [placeOfDrop(drop), drop]),
   );
   const impossible = [...plan.impossible];
+  const replaced = new Set<string>();
   const steps = plan.steps.filter((step) => {
-    const drop = step.statement.kind.startsWith("drop-") ? kept.get(placeOf(step)) : undefined;
-    if (drop !== undefined)
+    const drop = step.statement.kind.startsWith("drop-") ? kept.get(placeOf(step, declared)) : undefined;
+    if (drop?.isOnce === true && targets[drop.key] !== null) replaced.add(step.item.name);
+    else if (drop !== undefined)
       impossible.push({ ...step.item, what: step.what, state: "drift", reason: whyKept(drop) });
     return drop === undefined;
   });
-  return { steps, impossible };
+  for (const { item } of steps) if (item.kind === "role") replaced.delete(item.name);
+  return { steps, impossible, replaced: [...replaced] };
 }
 
-/** Null: it does not exist. Undefined: its database was not read. */
-function oidOf({ name, inside }: DeclaredDrop, { databases }: ObservedCatalog): number | null | undefined {
+/** Null, or 0 for a role: it does not exist. Undefined: its database was not read. */
+function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: ObservedCatalog) {
+  if (sort === "role") return roles.get(name)?.oid ?? 0;
   if (inside === null) return databases.get(name)?.oid ?? null;
   const extensions = databases.get(inside)?.inside?.extensions;
   return extensions === undefined ? undefined : (extensions.get(name)?.oid ?? null);
 }
 
-/** The logins of a role go with it, so a role is known by its declaration. */
-function placeOf({ item, statement }: CatalogStep): string {
+/** The logins of a role go with it, so a role is known by its declaration, unless each login has a target of its own. */
+function placeOf({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
+  if (statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce === true)
+    return JSON.stringify(["role", statement.role, null]);
   if (!("inside" in statement)) return JSON.stringify([item.kind, item.name, null]);
   const sort = statement.kind.slice("drop-".length);
   return JSON.stringify([sort, Reflect.get(statement, sort), statement.inside]);

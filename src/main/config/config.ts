@@ -1,5 +1,6 @@
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../../base/ids.ts";
+import { nearest } from "../../base/nearest.ts";
 import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../../base/nesting.ts";
 import { plainValue } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -25,7 +26,7 @@ import {
   type OwnTlsConfig,
 } from "../own-tls/config.ts";
 import { buildFirstMode, buildPooler } from "../pooler/pooler-config.ts";
-import { findKeyLine, hintFor, nearest } from "./config-diagnostics.ts";
+import { findKeyLine, hintFor } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
 

@@ -1,8 +1,8 @@
 /** `[notify]` and `[hooks] on-event` of the host's file. */
 import { EVENT_SENTENCES } from "../../api/history/event-sentences.ts";
 import { type Choice, matchesName } from "../../api/monitoring/notification.ts";
+import { nearest } from "../../base/nearest.ts";
 import { SEVERITIES } from "../../cluster/monitoring/warning-codes.ts";
-import { nearest } from "../config/config-diagnostics.ts";
 import type { Keys } from "../config/config-keys.ts";
 
 /** At least one of the receivers is there. */

@@ -38,7 +38,7 @@ export const CATALOG_QUERY = `
         rolname, rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls, rolinherit, rolconnlimit,
         CASE WHEN isfinite(rolvaliduntil)
           THEN to_char(rolvaliduntil AT TIME ZONE 'UTC', ${INSTANT}) END,
-        rolpassword))
+        rolpassword, oid::bigint))
       FROM pg_authid) AS roles,
     (SELECT json_agg(json_build_array(
         pg_get_userbyid(member), pg_get_userbyid(roleid), admin_option, pg_get_userbyid(grantor)))
@@ -47,6 +47,14 @@ export const CATALOG_QUERY = `
       FROM pg_db_role_setting
         LEFT JOIN pg_authid ON pg_authid.oid = setrole
         LEFT JOIN pg_database ON pg_database.oid = setdatabase) AS settings`;
+
+/** One row of `ObjectNames`. */
+export const NAMES_QUERY = `
+  SELECT to_json(array(SELECT rolname FROM pg_roles)) AS role,
+    to_json(array(SELECT datname FROM pg_database)) AS database,
+    to_json(array(SELECT nspname FROM pg_namespace)) AS schema,
+    to_json(array(SELECT extname FROM pg_extension)) AS extension,
+    to_json(array(SELECT name FROM pg_available_extensions)) AS "available extension"`;
 
 type RoleRow = readonly [
   name: string,
@@ -60,6 +68,7 @@ type RoleRow = readonly [
   connectionLimit: number,
   validUntil: string | null,
   password: string | null,
+  oid: number,
 ];
 
 type PrivilegeRows = readonly (readonly [role: string, privilege: string])[] | null;
@@ -277,11 +286,12 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
     inherit,
     ...rest
   ] of row.roles) {
-    const [connectionLimit, validUntil, password] = rest;
+    const [connectionLimit, validUntil, password, oid] = rest;
     const flags = { login, superuser, createdb, createrole, replication, bypassrls, inherit };
     const own = settings.get(name);
     roles.set(name, {
       ...flags,
+      oid,
       connectionLimit,
       validUntil,
       password,

@@ -16,6 +16,7 @@ import {
   type CatalogStatement,
   isLogicalStatement,
   type LogicalStatement,
+  type ObjectNames,
   type ObservedCatalog,
   type ObservedInside,
 } from "../../cluster/roles/catalog.ts";
@@ -43,6 +44,7 @@ import {
   GLANCE_QUERY,
   INSIDE_QUERY,
   type InsideRow,
+  NAMES_QUERY,
   parseCatalogRow,
   parseInsideRow,
 } from "./catalog-query.ts";
@@ -131,6 +133,15 @@ export class Catalog {
     await inLanes(subscribing, PUBLISHER_LANES, look);
     await inLanes(others, 1, look);
     return { ...catalog, databases };
+  }
+
+  /** Leaves no session open. Rejects if they cannot be read. */
+  async names(database: string | null): Promise<ObjectNames> {
+    const read = async (sql: postgres.Sql) => (await sql.unsafe<ObjectNames[]>(NAMES_QUERY))[0] ?? {};
+    const { schema, extension, ...shared } = await this.#in(this.#options.home().database, SESSION, read);
+    return database !== null && shared.database?.includes(database)
+      ? this.#in(database, SESSION, read)
+      : shared;
   }
 
   /** What logical replication does now; subscriptions only of databases that declare some. Rejects if it cannot be read. */

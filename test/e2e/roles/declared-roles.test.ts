@@ -156,6 +156,39 @@ describeLife(
       await life.untilWhole();
     });
 
+    part(
+      "are dropped once by a command, also across a failover, and each time if declared absent",
+      async (life) => {
+        const former = await life.primary();
+        const count = "SELECT count(*) FROM pg_roles WHERE rolname = 'nightly'";
+        await life.sql(former, "CREATE ROLE nightly LOGIN");
+        const mistyped = await life.ask(former, "role", "drop", "nightli");
+        expect(mistyped.stderr).toContain(wording("did-you-mean-name", "nightly"));
+        expect(await life.ask(former, "role", "drop", "nightly")).toMatchObject({ exitCode: 0 });
+        expect(await life.sql(former, count)).toBe("0");
+        await life.cluster.killEverything(former);
+        const primary = await life.successorOf(former);
+        await life.cluster.start(former);
+        await life.untilWhole();
+        await untilInForce(life, primary, "nightly");
+        await life.sql(primary, "CREATE ROLE nightly LOGIN");
+        await life.until("the drop has ended", async () => {
+          const { roles } = await primary.api.get<RolesDocument>("/v1/access/roles");
+          return roles.every(({ name }) => name !== "nightly");
+        });
+        expect(await life.sql(primary, count)).toBe("1");
+
+        await primary.api.patch<RoleDocument>("/v1/access/roles/nightly", { state: "absent" });
+        await untilInForce(life, primary, "nightly");
+        await life.sql(primary, "CREATE ROLE nightly LOGIN");
+        await life.until("both drops are events", async () => {
+          const { stdout } = await life.ask(primary, "events");
+          return stdout.split(wording("absent-roles-were-dropped", "nightly")).length === 3;
+        });
+        expect(await life.sql(primary, count)).toBe("0");
+      },
+    );
+
     part("wait for no standby, and are created again if they were lost with the primary", async (life) => {
       const former = await life.primary();
       const [first, second] = await life.standbys();

@@ -14,6 +14,7 @@ import {
 } from "../../../src/cluster/roles/catalog.ts";
 
 export const BLANK: ObservedRole = {
+  oid: 16_000,
   login: false,
   superuser: false,
   createdb: false,
@@ -67,7 +68,7 @@ function ofRole(observed: ObservedCatalog, statement: RoleStatement): ObservedCa
   switch (statement.kind) {
     case "create-role":
       if (roles.has(statement.role)) throw new Error("it exists");
-      roles.set(statement.role, { ...BLANK, ...statement.attributes });
+      roles.set(statement.role, { ...BLANK, ...statement.attributes, oid: ++lastOid });
       break;
     case "alter-role":
       change(statement.role, () => statement.attributes);

@@ -7,6 +7,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
+import type { ClusterEvent } from "../../../src/cluster/command.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
 import { beginPause } from "../../../src/cluster/replication/paused-subscriptions.ts";
 import { withDropsFollowed } from "../../../src/cluster/roles/apply-drops.ts";
@@ -28,6 +29,7 @@ class Life {
   readonly fake = createFake();
   readonly asked: string[] = [];
   readonly noted: number[] = [];
+  readonly events: ClusterEvent[] = [];
   postgres: PostgresStatus = PRIMARY;
   /** By the server's clock. */
   now = "2027-01-01T00:00:00.000Z";
@@ -79,7 +81,7 @@ class Life {
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
     this.fake.onCommand = ({ change }) => {
-      if (change.kind === "note-drops") this.#propose(change);
+      if (change.kind === "note-drops" || change.kind === "declare") this.#propose(change);
       if (change.kind !== "note-declared") return;
       this.noted.push(change.revision);
       this.#propose(change);
@@ -121,6 +123,7 @@ class Life {
     const applied = apply(this.fake.state, { id: crypto.randomUUID(), atMs: 1, by: "local", change });
     if (!applied.outcome.ok) throw new Error(applied.outcome.message);
     this.fake.state = applied.state;
+    this.events.push(...applied.events);
     this.fake.changed();
   }
 
@@ -414,7 +417,7 @@ test("a rollback repeats no drop of a database or an extension", () => {
   expect(notices).toHaveLength(4);
 });
 
-test("a role is dropped again if somebody creates it, but not after a restore", async () => {
+test("a role that is declared absent is dropped again if somebody creates it, but not after a restore", async () => {
   await begin(undefined, 7);
   const backup = life.observed;
   life.declare({ roles: { readers: { isAbsent: true } } });
@@ -425,6 +428,71 @@ test("a role is dropped again if somebody creates it, but not after a restore", 
   await restore(backup);
   expect(life.loop.report.problems).toMatchObject([{ name: "readers", state: "drift" }]);
 });
+
+const droppedInEvents = () =>
+  life.events.flatMap(({ name, fields }) => (name === "role.dropped" ? [fields["names"]] : []));
+
+test.each([
+  [7, []],
+  [8, ["readers", "readers"]],
+])(
+  "each drop of a role that is declared absent is an event, at feature level %d: %p",
+  async (level, told) => {
+    await begin({ roles: { readers: { isAbsent: true } } }, level);
+    life.byHand({ kind: "create-role", role: "readers", attributes: {} });
+    await life.pass();
+    expect([life.observed.roles.has("readers"), droppedInEvents()]).toEqual([false, told]);
+  },
+);
+
+describe.each(["correct", "report"] as const)(
+  "a command's drop of a role, with the policy to %s",
+  (drift) => {
+    const ONCE = { isAbsent: true, isOnce: true } as const;
+    const create = (role: string) => life.byHand({ kind: "create-role", role, attributes: {} });
+    const declaredRoles = () => Object.keys(life.fake.state?.spec.declared?.roles ?? {});
+
+    test.each(["readers", "never_there"])("leaves a later %s, and ends", async (role) => {
+      await begin({ roles: { [role]: ONCE }, drift }, 8);
+      expect(life.observed.roles.has(role)).toBe(false);
+      life.postgres = STANDBY;
+      await life.pass();
+      create(role);
+      life.postgres = PRIMARY;
+      await life.pass();
+      expect(life.observed.roles.has(role)).toBe(true);
+      expect([declaredRoles(), life.loop.report.problems, droppedInEvents()]).toEqual([[], [], []]);
+    });
+
+    test("takes the logins of a rotated role, and leaves a later role with the name of one", async () => {
+      await begin({ drift }, 8);
+      for (const role of ["app", "app_a"]) create(role);
+      const logins = { newest: "a", previous: { login: "self", until: life.now } } as const;
+      life.declare({ roles: { app: { ...ONCE, logins } } });
+      await life.pass();
+      expect([...life.observed.roles.keys()]).toEqual(["readers"]);
+      create("app_a");
+      await life.pass();
+      expect([[...life.observed.roles.keys()], declaredRoles()]).toEqual([["readers", "app_a"], []]);
+    });
+
+    test("is not forgotten if a failover loses it, and reports a restored role", async () => {
+      await begin({ drift }, 8);
+      const before = life.observed;
+      life.declare({ roles: { readers: ONCE } });
+      await life.pass();
+      life.postgres = STANDBY;
+      await life.pass();
+      life.observed = before;
+      life.postgres = PRIMARY;
+      await life.pass();
+      expect(life.observed.roles.has("readers")).toBe(drift === "report");
+      expect(life.loop.report.problems).toHaveLength(drift === "report" ? 1 : 0);
+      await restore(before);
+      expect(life.loop.report.problems).toMatchObject([{ name: "readers", state: "drift" }]);
+    });
+  },
+);
 
 async function restore(backup: ObservedCatalog): Promise<void> {
   life.postgres = STANDBY;

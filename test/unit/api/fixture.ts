@@ -279,6 +279,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "read-settings": () => err("no server here"),
       "try-parameters": () => ok({ kind: "fits" }),
       "foresee-publications": () => ok([]),
+      "object-names": () => ok({}),
       "declared-report": () => ok({ revision: null, problems: [], corrected: [] }),
       "replication-report": () => ok({ databases: ["postgres", "sales"], subscriptions: [] }),
       "survey-host": () => ok({ disks: [], heardIds: [M1, M2, M3] }),

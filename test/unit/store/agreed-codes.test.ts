@@ -140,6 +140,10 @@ describe("from feature level 5 on", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
+      [
+        command("a", formed(8)),
+        command("b", { kind: "note-drops", targets: {}, dropped: { names: "etl", unnamed: 0 } }),
+      ],
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map((life) => commandsOf(life)),
       ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
     ].map(agreedIn);

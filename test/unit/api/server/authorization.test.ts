@@ -31,6 +31,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "post /v1/access/hba/ident-maps": "access",
   "patch /v1/access/hba/ident-maps/{entry}": "access",
   "delete /v1/access/hba/ident-maps/{entry}": "access",
+  "get /v1/access/names": "viewer",
   "get /v1/access/roles": "viewer",
   "patch /v1/access/roles": "access",
   "put /v1/access/roles": "access",

@@ -23,7 +23,7 @@ const ROLE: ObservedRole = {
     replication: false,
     bypassrls: false,
   },
-  ...{ inherit: true, connectionLimit: -1, validUntil: null, password: STORED, memberOf: [] },
+  ...{ oid: 16_385, inherit: true, connectionLimit: -1, validUntil: null, password: STORED, memberOf: [] },
   ...{ settings: new Map(), databaseSettings: new Map() },
 };
 const ROLES = new Map([

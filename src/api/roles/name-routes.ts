@@ -1,0 +1,22 @@
+/** The names on the primary, with which a client notices a mistyped one. */
+import { t } from "elysia";
+import { OBJECT_NAMES } from "../../cluster/roles/calls.ts";
+import { askPrimary } from "../http/ask-primary.ts";
+import { read } from "../http/endpoint.ts";
+import { orNull } from "../http/schema.ts";
+
+export const nameRoutes = [
+  read("GET /v1/access/names", {
+    scope: "viewer",
+    group: "roles",
+    summary: "List the names of the primary's roles and databases, declared or not",
+    description:
+      "The kinds are `role`, `database` and `available extension`, and with an existing `database` also its `schema` and `extension`. `names` is null if the primary does not say.",
+    query: { database: t.Optional(t.String({ maxLength: 200, description: "Also look into this one" })) },
+    answers: { 200: t.Object({ names: orNull(t.Record(t.String(), t.Array(t.String()))) }) },
+    async show({ ports, snapshot, query: { database = null } }) {
+      const answer = await askPrimary(ports, snapshot, OBJECT_NAMES, { database });
+      return { names: answer.ok ? answer.value : null };
+    },
+  }),
+];
