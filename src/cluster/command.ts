@@ -250,6 +250,8 @@ export type Change =
       readonly declares?: DeclaredChanges;
       /** The same for members' tags. */
       readonly tags?: readonly TagChange[];
+      /** Names that join those of the state. */
+      readonly fromFiles?: readonly string[];
     }
   /**
    * Changes single declarations, so that the entry does not contain thousands of others. Refused if the settings have

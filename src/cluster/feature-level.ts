@@ -143,6 +143,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-damage", level: 8 },
   { kind: "declare", field: ["changes", "roles", "*", "isOnce"], level: 8 },
   { kind: "note-drops", field: ["dropped"], level: 8 },
+  { kind: "change-spec", field: ["fromFiles"], level: 8 },
+  { kind: "mirror-site", field: ["fromFiles"], level: 8 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

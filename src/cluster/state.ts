@@ -40,6 +40,11 @@ export interface ClusterState {
   readonly spec: ClusterSpec;
   /** The latest versions of the settings, oldest first, up to a limit. Absent: no change. */
   readonly specHistory?: readonly SpecVersion[];
+  /**
+   * The names of settings that have had a value out of a file, sorted. They stay secrets, also for a later value or a rollback, because the
+   * history has the earlier ones. Absent: none since feature level 8.
+   */
+  readonly fromFiles?: readonly string[];
   /** The certificate authority that signs the members' certificates. */
   readonly authority: CertificateAuthority;
   /** The replacement of the authority. Absent or null: there is none. */

@@ -99,7 +99,8 @@ export class FirstStart {
 
   async #apply(plan: SitePlan, { generation }: ClusterState, term: number): Promise<Hold | null> {
     const { asOwner, log } = this.#options;
-    const path = `/v1/spec?declare=true${plan.hasPasswords ? "&passwords=true" : ""}`;
+    const fromFiles = plan.fromFiles ? `&fromFiles=${encodeURIComponent(plan.fromFiles)}` : "";
+    const path = `/v1/spec?declare=true${plan.hasPasswords ? "&passwords=true" : ""}${fromFiles}`;
     // With the generation, a leader that was frozen here cannot set a running cluster back.
     const applied = await asOwner("PUT", path, plan.sections, "the spec file", generation);
     if (!applied.ok) return refused(plan, "sections", applied.error);

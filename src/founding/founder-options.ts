@@ -80,6 +80,8 @@ export interface SitePlan {
   readonly initialize: object;
   /** The sections have passwords out of files. */
   readonly hasPasswords: boolean;
+  /** The query `fromFiles` of `PUT /v1/spec`. Absent: no setting needs it. */
+  readonly fromFiles?: string | undefined;
   /** `source`: as in `POST /v1/site/source`. Null: the cluster makes data of its own. */
   readonly follow: FollowedSite | { readonly source: object } | null;
   /** The sites whose `follow` names this one. */

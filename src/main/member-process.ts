@@ -342,8 +342,12 @@ export class MemberProcess {
     if (!wasRemoved(storePaths(this.#options.config.dataDir).database)) return;
     const [plane, recoveryEpoch] = [this.#plane, this.#recoveryEpoch];
     if (plane === null) return eraseSecrets(this.#options, null);
-    const { clusterId, members } = plane.consensus.state;
-    await eraseSecrets(this.#options, { clusterId, members, memberId: plane.selfId, recoveryEpoch });
+    const { clusterId, members, fromFiles } = plane.consensus.state;
+    await eraseSecrets(
+      this.#options,
+      { clusterId, members, memberId: plane.selfId, recoveryEpoch },
+      fromFiles,
+    );
   }
 
   /** This member was removed or replaced. */

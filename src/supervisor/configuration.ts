@@ -24,7 +24,7 @@ import type { ConfigDrift } from "../cluster/observation.ts";
 import { isOn } from "../cluster/parameters/check-parameters.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
-import { mayCarrySecret } from "../cluster/spec/secrets.ts";
+import { hiddenIn } from "../cluster/spec/secrets.ts";
 import { FENCE_MARK, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
@@ -166,13 +166,13 @@ export class Configuration {
   }
 
   /** The settings that stay start a server that follows nobody, and archives nothing. */
-  eraseSecrets(): void {
+  eraseSecrets(fromFiles: readonly string[]): void {
     for (const path of [this.#paths.startedFile, this.#paths.trialDirectory])
       rmSync(path, { recursive: true, force: true });
     this.#instead = null;
     if (this.#kept === null) return;
     const { access: _, parameters = {}, ...settings } = withoutSources(this.#kept.settings);
-    const plain = Object.entries(parameters).filter(([name]) => !mayCarrySecret(name));
+    const plain = Object.entries(parameters).filter(([name]) => !hiddenIn({ fromFiles })(name));
     this.#keep(
       { ...settings, parameters: { ...Object.fromEntries(plain), archive_mode: "off" } },
       this.#kept.epoch,

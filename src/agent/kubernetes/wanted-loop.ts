@@ -33,7 +33,11 @@ export interface WantedLoopOptions extends OwnMember {
   readonly readSpec: (text: string, cluster: string) => Promise<Result<ChartSpec, string>>;
 }
 
-type ChartSpec = { readonly sections: object; readonly hasPasswords: boolean };
+type ChartSpec = {
+  readonly sections: object;
+  readonly hasPasswords: boolean;
+  readonly fromFiles?: string | undefined;
+};
 type Refusal = { readonly status: number; readonly why: string };
 type Trouble = Omit<KubernetesTrouble, "about">;
 
@@ -180,13 +184,16 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
   async #put(text: string | null, former: readonly string[]): Promise<Result<readonly string[], Refusal>> {
     const { consensus, readSpec } = this.options;
     const read =
-      text === null ? ok({ sections: {}, hasPasswords: false }) : await readSpec(text, consensus.state.name);
+      text === null
+        ? ok<ChartSpec>({ sections: {}, hasPasswords: false })
+        : await readSpec(text, consensus.state.name);
     if (!read.ok) return err({ status: 400, why: `${read.error}.` });
-    const { sections, hasPasswords } = read.value;
+    const { sections, hasPasswords, fromFiles } = read.value;
     const plain = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
     const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
     const body = { ...Object.fromEntries(defaults), ...sections };
-    const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}`;
+    const ofFiles = fromFiles ? `&fromFiles=${encodeURIComponent(fromFiles)}` : "";
+    const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}${ofFiles}`;
     const applied = await this.options.asOwner("PUT", path, body);
     if (!applied.ok) return applied;
     // Nobody else reads the answer, which names the protections that end.

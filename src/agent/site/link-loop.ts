@@ -21,6 +21,7 @@ import { reportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, LinkStatus } from "../../cluster/site/link.ts";
 import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
 import { SITE_SILENT_MS } from "../../cluster/site/site-limits.ts";
+import { newFromFiles } from "../../cluster/spec/secrets.ts";
 import { leads, type OwnMember, propose } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
@@ -232,6 +233,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       if (step === null) break;
       why = await this.#commit(authorOf(link), {
         kind: "mirror-site",
+        ...newFromFiles(state, mirror.fromFiles),
         linkId: link.id,
         generation: state.generation,
         step,

@@ -1,19 +1,14 @@
 /** The spec's section `access`: the rules for connections. */
 import { t } from "elysia";
 import { hashJson, isSameJson } from "../../base/json-hash.ts";
-import {
-  type HbaRule,
-  IDENT_MAPS_MAX,
-  OTHER_SITE_PREFIX,
-  RULES_MAX,
-  SECRET_OPTIONS,
-} from "../../cluster/hba/hba-rule.ts";
-import { hasMask, MASK, masked, maskedText, RULE_PLACE } from "../../cluster/spec/secrets.ts";
+import { type HbaRule, IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
+import { hasMask, MASK, maskedText, unmasked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { maskOfNothing } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { HbaRuleSchema, IdentMapSchema } from "./access-documents.ts";
+import { maskedRule } from "./describe-hba.ts";
 import { canonicalMaps, canonicalRules } from "./requested-rules.ts";
 import { withAuthor } from "./trusted-access.ts";
 import { accessOf, validateRules } from "./validate-rules.ts";
@@ -35,8 +30,8 @@ export const access = section("access", {
     ),
   ),
   whileUnset: () => null,
-  show: ({ hba, identMaps = [] }) => ({
-    rules: hba.map((rule) => masked(rule, RULE_PLACE) as typeof HbaRuleSchema.static),
+  show: ({ hba, identMaps = [] }, _state, hides) => ({
+    rules: hba.map((rule) => maskedRule(rule, hides) as typeof HbaRuleSchema.static),
     identMaps: [...identMaps],
   }),
   read({ rules, identMaps = [] }, { state }) {
@@ -73,14 +68,14 @@ function withOtherSite<Rule extends { readonly members?: readonly string[] }>(
  * order.
  */
 function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): readonly HbaRule[] {
-  const shown = present.map((rule) => ({ rule, key: keyOf(masked(rule, RULE_PLACE) as HbaRule) }));
+  const shown = present.map((rule) => ({ rule, key: keyOf(rule) }));
   return rules.map((rule, index) => {
     const hidden = Object.entries({ ...rule.options, comment: rule.comment ?? "" }).find(([name, value]) =>
-      SECRET_OPTIONS.has(name) ? value === MASK : hasMask(value),
+      value === MASK ? name !== "comment" : hasMask(value),
     );
     if (hidden === undefined) return rule;
     const key = keyOf(rule);
-    const found = shown.filter((each) => each.key === key).map((each) => each.rule);
+    const found = shown.filter((each) => each.key === key && fits(rule, each.rule)).map((each) => each.rule);
     const [first] = found;
     const isUnambiguous = found.every(({ options }) => hashJson(options) === hashJson(first?.options));
     if (first === undefined || !isUnambiguous) throw maskOfNothing(`access.rules.${index + 1}.${hidden[0]}`);
@@ -95,6 +90,11 @@ function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): 
   });
 }
 
-function keyOf({ comment: _, name: __, ...rule }: HbaRule): string {
-  return hashJson(rule);
+/** Whether the options are the present ones, each in clear or masked. */
+function fits({ options: sent = {} }: HbaRule, { options = {} }: HbaRule): boolean {
+  return Object.entries(sent).every(([name, value]) => unmasked(value, options[name]) === options[name]);
+}
+
+function keyOf({ comment: _, name: __, options = {}, ...rule }: HbaRule): string {
+  return hashJson([rule, Object.keys(options).sort()]);
 }

@@ -3,25 +3,28 @@
 import { letInOtherwise } from "../../cluster/hba/access-trust.ts";
 import { lintRules } from "../../cluster/hba/hba-lint.ts";
 import { accessInForce, givenAccess, ownRules } from "../../cluster/hba/hba-own.ts";
-import { type HbaRule, SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
+import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { MASK } from "../../cluster/spec/secrets.ts";
+import { type Hides, hiddenIn, masked, RULE_PLACE } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
-/** Secrets are shown to callers who can change them. */
+/**
+ * Secrets are shown to callers who can change the rules. Their programs edit the text and load it again, and a mask would keep nothing from
+ * them: they can point a rule at a server of their own.
+ */
 export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocument {
   const { state } = snapshot;
   const { access } = state.spec;
   const maySee = mayDo(caller.scopes, "access");
   const agreed = accessInForce(state).hba;
-  const rules = maySee ? agreed : agreed.map(masked);
+  const rules = maySee ? agreed : agreed.map((rule) => maskedRule(rule, hiddenIn(state)));
   return {
     generation: state.generation,
     isDefault: access === undefined,
@@ -105,11 +108,6 @@ function numbered(rules: readonly HbaRule[]): HbaDocument["rules"] {
 }
 
 /** Without secrets. */
-export function masked(rule: HbaRule): HbaRule {
-  if (rule.options === undefined) return rule;
-  const options = Object.entries(rule.options).map(([name, value]) => [
-    name,
-    SECRET_OPTIONS.has(name) ? MASK : value,
-  ]);
-  return { ...rule, options: Object.fromEntries(options) };
+export function maskedRule(rule: HbaRule, hides: Hides): HbaRule {
+  return masked(rule, RULE_PLACE, hides) as HbaRule;
 }

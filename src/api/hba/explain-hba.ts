@@ -4,11 +4,12 @@ import { accessInForce, ownRules, rulesFor } from "../../cluster/hba/hba-own.ts"
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
+import { hiddenIn } from "../../cluster/spec/secrets.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
-import { masked } from "./describe-hba.ts";
+import { maskedRule } from "./describe-hba.ts";
 
 type Placed = NonNullable<HbaExplanationDocument["rule"]>;
 
@@ -40,6 +41,10 @@ export function explainHba(
     hasPoolers(snapshot.state),
     snapshot.state.link != null,
   );
+  const place = (rule: HbaRule, number: number, origin: Placed["origin"]): Placed => {
+    const text = renderRuleLine(maskedRule(rule, hiddenIn(snapshot.state)));
+    return { number, origin, method: rule.method, text };
+  };
   const placed: readonly Placed[] = [
     ...own.map((rule, index) => place(rule, index + 1, "guacamole")),
     ...inForce.map(({ rule, index }) => place(rule, index + 1, "cluster")),
@@ -90,10 +95,6 @@ function placeOf(
     role: member === undefined || member.id === primaryId ? "primary" : "standby",
     major: member === undefined ? null : (statusOf(snapshot, member.id)?.postgresMajor ?? null),
   };
-}
-
-function place(rule: HbaRule, number: number, origin: Placed["origin"]): Placed {
-  return { number, origin, method: rule.method, text: renderRuleLine(masked(rule)) };
 }
 
 function sentenceOf(rule: Placed | null, open: HbaExplanationDocument["open"]): string {

@@ -1,5 +1,6 @@
 /** Configured and active values of PostgreSQL's parameters. */
 import type { MemberId } from "../../base/ids.ts";
+import { mapValues } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
 import { isInEffect, PRELOADED, settingNamed } from "../../cluster/parameters/check-parameters.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
@@ -11,6 +12,7 @@ import {
   namesOf,
   type ParameterLayers,
   type ParameterRole,
+  type Parameters,
 } from "../../cluster/parameters/parameters.ts";
 import type {
   ParameterOverrides,
@@ -18,7 +20,7 @@ import type {
   ServerSettings,
 } from "../../cluster/parameters/server-settings.ts";
 import { isSameValue } from "../../cluster/parameters/shown-value.ts";
-import { type Hides, MASK } from "../../cluster/spec/secrets.ts";
+import { type Hides, maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
@@ -34,8 +36,8 @@ export interface ParametersView {
   readonly names: readonly string[] | null;
   readonly notices: readonly string[];
   readonly unapplied?: ParametersDocument["unapplied"];
-  /** Which values the caller may not see. */
-  readonly hides: Hides;
+  /** Which values the caller may not see. Null: it sees even passwords. */
+  readonly hides: Hides | null;
 }
 
 export function describeParameters(view: ParametersView): ParametersDocument {
@@ -50,7 +52,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     });
   return {
     generation: state.generation,
-    desired: hiddenLayers(describeLayers(state, layers), hides),
+    desired: describeLayers(state, layers, (value, name) => shown(name, value, hides) ?? value),
     drift: state.spec.postgres?.drift ?? "correct",
     parameters: shownNames(layers, asked, names).map((name) => ({
       ...describeKind(layers, name, of(name), of(PRELOADED)?.pendingRestart === true),
@@ -125,43 +127,27 @@ function overridesOf(said: ServerSettings | undefined, name: string): ParameterO
 }
 
 /** The value, or a mask if the caller may not see it. */
-function shown(name: string, value: string | null, hides: Hides): string | null {
-  if (value === null || value === "" || !hides(name)) return value;
-  return MASK;
-}
-
-function hiddenLayers(
-  { cluster, primary, standby, members }: ParametersDocument["desired"],
-  hides: Hides,
-): ParametersDocument["desired"] {
-  const of = (values: Record<string, string>) =>
-    Object.fromEntries(
-      Object.entries(values).map(([name, value]) => [name, shown(name, value, hides) ?? value] as const),
-    );
-  return {
-    cluster: of(cluster),
-    primary: of(primary),
-    standby: of(standby),
-    members: Object.fromEntries(Object.entries(members).map(([name, values]) => [name, of(values)] as const)),
-  };
+function shown(name: string, value: string | null, hides: Hides | null): string | null {
+  return value === null || hides === null ? value : maskedSetting(name, value, hides);
 }
 
 export function roleIn({ reign }: ClusterState, id: MemberId): ParameterRole {
   return reign?.primaryId === id ? "primary" : "standby";
 }
 
-/** With the members' names instead of their ids. */
-export function describeLayers(state: ClusterState, layers: ParameterLayers): ParametersDocument["desired"] {
-  const members = Object.entries(layers.members ?? {}).flatMap(([id, values]) => {
+/** With the members' names instead of their ids, and each value as `show` gives it. */
+export function describeLayers(
+  state: ClusterState,
+  { cluster, primary, standby, members = {} }: ParameterLayers,
+  show: (value: string, name: string) => string,
+): ParametersDocument["desired"] {
+  const of = (values: Parameters = {}) => mapValues(values, show);
+  const named = Object.entries(members).flatMap(([id, values]) => {
     const member = state.members.find((each) => each.id === id);
-    return member === undefined ? [] : [[member.name, { ...values }] as const];
+    return member === undefined ? [] : [[member.name, of(values)] as const];
   });
-  return {
-    cluster: { ...layers.cluster },
-    primary: { ...layers.primary },
-    standby: { ...layers.standby },
-    members: Object.fromEntries(members),
-  };
+  const byName = Object.fromEntries(named);
+  return { cluster: of(cluster), primary: of(primary), standby: of(standby), members: byName };
 }
 
 function shownNames(
@@ -195,7 +181,7 @@ function describeKind(
 function describeOverrides(
   name: string,
   { count, first }: ParameterOverrides = { count: 0, first: [] },
-  hides: Hides,
+  hides: Hides | null,
 ): ParameterDocument["overrides"] {
   return { count, first: first.map((each) => ({ ...each, value: shown(name, each.value, hides) ?? "" })) };
 }

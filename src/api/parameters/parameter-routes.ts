@@ -3,9 +3,10 @@ import { hashJson } from "../../base/json-hash.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
-import { namesOf, type ParameterLayers } from "../../cluster/parameters/parameters.ts";
-import { type Hides, mayCarrySecret } from "../../cluster/spec/secrets.ts";
+import { namesOf } from "../../cluster/parameters/parameters.ts";
+import { type Hides, hiddenIn, isSecretIn, isSecretParameter } from "../../cluster/spec/secrets.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import { toSpec } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -25,7 +26,7 @@ export const parameterRoutes = [
     group: "postgres",
     summary: "Show PostgreSQL's parameters: configured and active values, on each member",
     description:
-      "Values that may contain a secret (commands, connection strings) are shown to those who can set them. `pendingRestart`: the configured value needs a restart. `isDrifting`: another value is active, and guacamole will not change it.",
+      "Secrets are shown to `admin`, and commands and connection strings to those who can set them. `pendingRestart`: the configured value needs a restart. `isDrifting`: another value is active, and guacamole will not change it.",
     query: {
       name: t.Optional(
         t.String({ maxLength: 4_000, description: "Only these parameters, separated by commas" }),
@@ -98,17 +99,19 @@ async function showParameters(
       names,
       notices,
       unapplied,
-      hides: maySee(caller, state.spec.postgres?.parameters ?? {}),
+      hides: hiddenParameters(caller, state),
     }),
     ...describeRestartWindow(state, ports.clock.wallMs()),
   };
 }
 
-/** Values that may contain a secret are visible only to callers who can set them. */
-function maySee({ scopes }: Caller, layers: ParameterLayers): Hides {
-  const [isOperator, isAdmin] = [mayDo(scopes, "operator"), mayDo(scopes, "admin")];
-  return (name) => {
-    const isForAdmin = needsAdmin(layers, name) || ownerOf(name) !== null;
-    return mayCarrySecret(name) && !(isForAdmin ? isAdmin : isOperator);
-  };
+/** Null: the caller is `admin`, and sees everything. `operator` sees the commands and connection strings that it can set. */
+function hiddenParameters({ scopes }: Caller, state: ClusterState): Hides | null {
+  if (mayDo(scopes, "admin")) return null;
+  if (!mayDo(scopes, "operator")) return hiddenIn(state);
+  const [hides, layers] = [hiddenIn(state), state.spec.postgres?.parameters ?? {}];
+  // Some of PostgreSQL's own parameters, such as `enable_parallel_hash`, only sound secret.
+  const isSecret = (name: string) =>
+    isSecretIn(state, name) && (name.includes(".") || !isSecretParameter(name));
+  return (name) => isSecret(name) || (hides(name) && (needsAdmin(layers, name) || ownerOf(name) !== null));
 }

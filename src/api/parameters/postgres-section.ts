@@ -1,12 +1,12 @@
 /** The spec's section `postgres`: PostgreSQL's parameters. */
 import { t } from "elysia";
-import { own } from "../../base/records.ts";
+import { mapValues, own } from "../../base/records.ts";
 import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
+import { maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { maskedValues } from "../roles/describe-declared.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
 import { contradiction, section, withSections } from "../spec/section.ts";
 import { describeLayers } from "./describe-parameters.ts";
@@ -46,32 +46,20 @@ export const postgres = section("postgres", {
     ),
   ),
   whileUnset: () => ({}),
-  show({ parameters = {}, drift }, state, hides) {
-    const { cluster, primary, standby, members } = describeLayers(state, parameters);
-    const byName = Object.entries(members).map(
-      ([name, values]) => [name, maskedValues(values, hides)] as const,
-    );
-    return {
-      parameters: {
-        cluster: maskedValues(cluster, hides),
-        primary: maskedValues(primary, hides),
-        standby: maskedValues(standby, hides),
-        members: Object.fromEntries(byName),
-      },
-      drift: drift ?? ("correct" as const),
-    };
-  },
+  show: ({ parameters = {}, drift }, state, hides) => ({
+    parameters: describeLayers(state, parameters, (value, name) => maskedSetting(name, value, hides)),
+    drift: drift ?? ("correct" as const),
+  }),
   read({ parameters, drift }, { state }) {
     const sent = parseChange(state, parameters);
     const present = state.spec.postgres?.parameters ?? {};
-    const byId = Object.entries(sent.members ?? {}).map(
-      ([id, values]) => [id, unmaskedValues(values, own(present.members, id))] as const,
-    );
     const layers = {
       cluster: unmaskedValues(sent.cluster, present.cluster),
       primary: unmaskedValues(sent.primary, present.primary),
       standby: unmaskedValues(sent.standby, present.standby),
-      members: Object.fromEntries(byId),
+      members: mapValues(sent.members ?? {}, (values, id) =>
+        unmaskedValues(values, own(present.members, id)),
+      ),
     };
     const ids = state.members.map(({ id }) => id);
     return postgresWithoutDefaults(changedLayers({}, layers, ids), drift);

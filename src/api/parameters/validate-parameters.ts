@@ -28,7 +28,7 @@ import {
 } from "../../cluster/parameters/parameters.ts";
 import { trialOf } from "../../cluster/parameters/server-settings.ts";
 import { PREPARED_LIMIT, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
-import { MASK, mayCarrySecret } from "../../cluster/spec/secrets.ts";
+import { hasMask, hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, firstStep, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
@@ -55,7 +55,7 @@ export async function validateParameters(
   declares = false,
 ): Promise<{ readonly after: ParameterLayers; readonly notices: readonly string[] }> {
   const { state } = snapshot;
-  refuseMasks(change);
+  refuseMasks(state, change);
   refuseUnlessAllowed(caller, state.spec.postgres?.parameters ?? {}, change);
   refuseIssues(checkNames(change));
   refuseFormerArchive(state, change);
@@ -104,8 +104,10 @@ function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange)
 }
 
 /** Refuses values that were masked in an answer and sent back. @throws {ApiProblem} 422 */
-function refuseMasks(change: ParameterLayersChange): void {
-  const hidden = valuesIn(change).find(([name, value]) => value === MASK && mayCarrySecret(name));
+function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
+  const hidden = valuesIn(change).find(([name, value]) =>
+    value === MASK ? hiddenIn(state)(name) : hasMask(value ?? ""),
+  );
   if (hidden === undefined) return;
   throw invalidInput(
     `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,

@@ -8,6 +8,7 @@ import type { ReplicationReport, SubscriptionState } from "../../cluster/replica
 import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
+import { hiddenIn } from "../../cluster/spec/secrets.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -324,7 +325,7 @@ async function describeEntries(
   if (databases.every(([, spec]) => spec[field] === undefined)) return [];
   const report = await askReport(ports, snapshot);
   return databases.flatMap(([database, spec]) => {
-    const shown = describeDatabaseSpec(spec)[field] ?? {};
+    const shown = describeDatabaseSpec(spec, hiddenIn(snapshot.state))[field] ?? {};
     return Object.entries(shown).flatMap(([name, wish]) => {
       const state = entryState(report, database, spec, `${NOUNS[field]} ${name}`);
       // An entry that was dropped is listed until it is gone.

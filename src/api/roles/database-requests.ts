@@ -10,9 +10,11 @@ import {
   validateDatabaseName,
 } from "../../cluster/roles/check-database.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
+import { type Hides, hiddenIn } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { unmaskedValues } from "../spec/masked-values.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
 import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
 
@@ -43,7 +45,7 @@ function requestedDatabase(
   if (badName !== null) throw invalidSpec("database", name, badName);
   if (request === null) return null;
   const present = databaseSpecOf(state.spec.declared, name);
-  const fields = databaseFieldsOf(request);
+  const fields = databaseFieldsOf(request, present, hiddenIn(state));
   const { subscriptions } = fields;
   const known = {
     ...fields,
@@ -56,11 +58,16 @@ function requestedDatabase(
   return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
 }
 
-export function databaseFieldsOf({ state, settings, ...rest }: DatabaseRequest): DatabaseFields {
+/** With the present values for masked settings. @throws {ApiProblem} 422 if there is none. */
+export function databaseFieldsOf(
+  { state, settings, ...rest }: DatabaseRequest,
+  present: DatabaseSpec | null,
+  hides?: Hides,
+): DatabaseFields {
   return {
     ...rest,
     ...(state === "absent" ? { isAbsent: true } : {}),
-    ...(settings === undefined ? {} : { settings: textsOf(settings) }),
+    ...(settings && { settings: unmaskedValues(textsOf(settings), present?.settings, hides) }),
   };
 }
 

@@ -7,7 +7,7 @@ import {
   DatabasesSchema,
 } from "./database-documents.ts";
 import { requestedDatabases } from "./database-requests.ts";
-import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
+import { type DeclaredKind, declaredRoutes, type View } from "./declared-routes.ts";
 import type { ItemState } from "./declared-state.ts";
 import { describeDatabaseSpec } from "./describe-declared.ts";
 
@@ -57,7 +57,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
 
 export const databaseRoutes = declaredRoutes(DATABASES);
 
-function describeDatabase(name: string, database: DatabaseSpec, state: ItemState): DatabaseDocument {
-  const wish = { state: "present" as const, ...describeDatabaseSpec(database) };
-  return { name, ...state, generation: database.since, wish };
+function describeDatabase(name: string, spec: DatabaseSpec, state: ItemState, view: View): DatabaseDocument {
+  const wish = { state: "present" as const, ...describeDatabaseSpec(spec, view.hides) };
+  return { name, ...state, generation: spec.since, wish };
 }

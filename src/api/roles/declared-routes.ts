@@ -8,8 +8,8 @@ import { t } from "elysia";
 import { didYouMean } from "../../base/nearest.ts";
 import type { DeclaredChanges, DeclaredSpec, RoleSpec } from "../../cluster/roles/declared.ts";
 import { DROP_TARGETS_LEVEL } from "../../cluster/roles/drop-targets.ts";
+import type { Hides } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Caller } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -17,6 +17,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
+import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { declare } from "./declare.ts";
 import { askReport, type ItemState, statesIn } from "./declared-state.ts";
 
@@ -26,8 +27,11 @@ type ChangesOf<K extends Key> = NonNullable<DeclaredChanges[K]>;
 type Requests<Request> = Readonly<Record<string, Request | null>>;
 type Text = readonly [summary: string, description?: string];
 type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
+type Reading = Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state">;
 type Drift = "correct" | "report";
 type Absence = Pick<RoleSpec, "isAbsent" | "isOnce">;
+/** What the caller may not see, and the time of the answer. */
+export type View = { readonly hides: Hides; readonly now: string };
 
 export interface DeclaredKind<K extends Key, S extends Schemas> {
   readonly noun: "role" | "database";
@@ -51,7 +55,7 @@ export interface DeclaredKind<K extends Key, S extends Schemas> {
     requests: Requests<Static<S["request"]>>,
     isReplaced: boolean,
   ) => Promise<ChangesOf<K>>;
-  readonly describe: (name: string, spec: SpecOf<K>, state: ItemState, now: string) => Static<S["one"]>;
+  readonly describe: (name: string, spec: SpecOf<K>, state: ItemState, view: View) => Static<S["one"]>;
 }
 
 interface Declaration<Request> {
@@ -78,14 +82,12 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
   });
   const ofAll = {
     answers: { 200: schemas.many },
-    show: ({ ports, snapshot }: Pick<ClusterCall, "ports" | "snapshot">) =>
-      describeAll(ports, kind, snapshot),
+    show: (call: Reading) => describeAll(call, kind),
   };
   const ofOne = {
     params: name,
     answers: { 200: schemas.one },
-    show: ({ ports, snapshot, params }: ClusterCall<typeof name>) =>
-      describeOne(ports, kind, snapshot, params.name),
+    show: (call: ClusterCall<typeof name>) => describeOne(call, kind, call.params.name),
   };
   const changeMany = (call: ClusterCall, isWhole: boolean) => {
     const { [key]: requests = {}, drift } = call.body as Partial<Record<Key, Requests<Request>>> & {
@@ -172,14 +174,13 @@ async function declareAll<K extends Key, S extends Schemas>(
 }
 
 async function describeAll<K extends Key, S extends Schemas>(
-  ports: ApiPorts,
+  call: Reading,
   kind: DeclaredKind<K, S>,
-  snapshot: ClusterSnapshot,
 ): Promise<Static<S["many"]>> {
-  const { generation, spec } = snapshot.state;
-  const report = await askReport(ports, snapshot);
+  const { generation, spec } = call.state;
+  const report = await askReport(call.ports, call.snapshot);
   const stateOf = statesIn(report);
-  const now = toInstant(ports.clock.wallMs());
+  const view = viewOf(call);
   const specs = Object.entries(spec.declared?.[kind.key] ?? {}) as [string, SpecOf<K>][];
   const corrected = report.ok ? report.value.corrected.filter((each) => each.kind === kind.noun) : [];
   return {
@@ -187,7 +188,7 @@ async function describeAll<K extends Key, S extends Schemas>(
     drift: spec.declared?.drift ?? "correct",
     detail: report.ok ? null : report.error,
     [kind.key]: specs.map(([name, each]) =>
-      kind.describe(name, each, stateOf({ kind: kind.noun, name }, each.since), now),
+      kind.describe(name, each, stateOf({ kind: kind.noun, name }, each.since), view),
     ),
     corrected: corrected.map(({ name, what, atMs }) => ({ name, what, at: toInstant(atMs) })),
   };
@@ -195,14 +196,17 @@ async function describeAll<K extends Key, S extends Schemas>(
 
 /** @throws {ApiProblem} 404 if it is not declared. */
 export async function describeOne<K extends Key, S extends Schemas>(
-  ports: ApiPorts,
+  call: Reading,
   kind: DeclaredKind<K, S>,
-  snapshot: ClusterSnapshot,
   name: string,
 ): Promise<Static<S["one"]>> {
-  const spec = requireDeclared(kind, snapshot.state, name);
-  const state = statesIn(await askReport(ports, snapshot))({ kind: kind.noun, name }, spec.since);
-  return kind.describe(name, spec, state, toInstant(ports.clock.wallMs()));
+  const spec = requireDeclared(kind, call.state, name);
+  const state = statesIn(await askReport(call.ports, call.snapshot))({ kind: kind.noun, name }, spec.since);
+  return kind.describe(name, spec, state, viewOf(call));
+}
+
+function viewOf(call: Reading): View {
+  return { hides: hiddenFrom(call), now: toInstant(call.ports.clock.wallMs()) };
 }
 
 function requireDeclared<K extends Key, S extends Schemas>(

@@ -21,7 +21,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { mayDo } from "../http/access.ts";
 import { outcomeProblem } from "../http/problem.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { maskOfNothing, unmaskedValues } from "../spec/masked-values.ts";
+import { maskOfNothing } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
 import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
@@ -182,16 +182,8 @@ function withEntry<T>(
 
 function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {
   const { password } = request;
-  const fields = roleFieldsOf(name, request);
-  const { settings, databaseSettings } = fields;
   return withLogins(before, {
-    ...fields,
-    ...(settings && { settings: unmaskedValues(settings, before?.settings) }),
-    ...(databaseSettings && {
-      databaseSettings: mapValues(databaseSettings, (each, database) =>
-        unmaskedValues(each, own(before?.databaseSettings, database)),
-      ),
-    }),
+    ...roleFieldsOf(name, request, before),
     ...(password === undefined ? {} : { password: verifierOf(name, password, before) }),
   });
 }
@@ -202,8 +194,8 @@ function databaseFrom(
   before: DatabaseSpec | null,
   hasPasswords: boolean,
 ) {
-  const fields = databaseFieldsOf(request);
-  const { subscriptions, settings } = fields;
+  const fields = databaseFieldsOf(request, before);
+  const { subscriptions } = fields;
   return {
     ...fields,
     ...(subscriptions && {
@@ -212,7 +204,6 @@ function databaseFrom(
         hasPasswords ? subscriptions : withoutPasswords(name, subscriptions),
       ),
     }),
-    ...(settings && { settings: unmaskedValues(settings, before?.settings) }),
   };
 }
 

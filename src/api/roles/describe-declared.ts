@@ -1,17 +1,16 @@
 /** Declared roles and databases in the form of a request, with masked secrets. */
+import { mapValues } from "../../base/records.ts";
 import type { DatabaseSpec, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
-import { type Hides, MASK, masked, SETTINGS_PLACE } from "../../cluster/spec/secrets.ts";
+import { type Hides, MASK, maskedSetting } from "../../cluster/spec/secrets.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
 import type { RoleRequest } from "./role-documents.ts";
 
 export function describeRoleSpec(
   { since: _, isTrusted: __, isAbsent, isOnce, ...fields }: RoleSpec,
-  hides?: Hides,
+  hides: Hides,
 ): RoleRequest {
   const { password, memberOf, settings, databaseSettings, rotation, logins: ___, ...rest } = fields;
-  const databases = Object.entries(databaseSettings ?? {}).map(
-    ([database, each]) => [database, maskedValues(each, hides)] as const,
-  );
+  const databases = mapValues(databaseSettings ?? {}, (each) => maskedValues(each, hides));
   return {
     ...(isAbsent === true ? { state: "absent" as const } : {}),
     ...rest,
@@ -19,13 +18,13 @@ export function describeRoleSpec(
     ...(memberOf === undefined ? {} : { memberOf: { ...memberOf } }),
     ...(rotation === undefined ? {} : { rotation: { ...rotation } }),
     ...(settings === undefined ? {} : { settings: maskedValues(settings, hides) }),
-    ...(databaseSettings === undefined ? {} : { databaseSettings: Object.fromEntries(databases) }),
+    ...(databaseSettings === undefined ? {} : { databaseSettings: databases }),
   };
 }
 
 export function describeDatabaseSpec(
   { since: _, isTrusted: __, isAbsent, ...fields }: DatabaseSpec,
-  hides?: Hides,
+  hides: Hides,
 ): DatabaseRequest {
   const { settings, subscriptions, ...rest } = fields;
   const shown = Object.entries(subscriptions ?? {}).map(([name, each]) => [
@@ -41,9 +40,6 @@ export function describeDatabaseSpec(
   };
 }
 
-export function maskedValues<V extends RoleSettings[string]>(
-  values: Readonly<Record<string, V>>,
-  hides: Hides | undefined,
-): Record<string, V> {
-  return masked(values, SETTINGS_PLACE, hides) as Record<string, V>;
+function maskedValues(values: RoleSettings, hides: Hides): RoleSettings {
+  return mapValues(values, (value, name) => value && maskedSetting(name, value, hides));
 }

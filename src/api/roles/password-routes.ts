@@ -76,7 +76,7 @@ export const passwordRoutes = [
       const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
       return declare(ports, snapshot, { roles });
     },
-    show: ({ ports, snapshot, params }) => describeOne(ports, ROLES, snapshot, params.name),
+    show: (call) => describeOne(call, ROLES, call.params.name),
   }),
 ];
 

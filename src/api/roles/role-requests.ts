@@ -1,12 +1,12 @@
 /** Checks a request for a role, merges it with the present declaration, and replaces the password by its verifier. */
 
-import { mapValues } from "../../base/records.ts";
+import { mapValues, own } from "../../base/records.ts";
 import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { guardedParts, mergedRole, validateRole, validateRoleName } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import { validateRotation, withLogins } from "../../cluster/roles/login-pair.ts";
-import { MASK } from "../../cluster/spec/secrets.ts";
+import { type Hides, hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
@@ -14,6 +14,7 @@ import { parseInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
+import { unmaskedValues } from "../spec/masked-values.ts";
 import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
 import type { RoleRequest } from "./role-documents.ts";
 import { keptVerifier, presentVerifiers } from "./same-password.ts";
@@ -39,8 +40,8 @@ export async function requestedRoles(
     }
     const password = verifiers.get(name) ?? request.password;
     const verifier = password === undefined ? {} : { password };
-    const change = { ...roleFieldsOf(name, request), ...verifier };
     const present = roleSpecOf(state.spec.declared, name);
+    const change = { ...roleFieldsOf(name, request, present, hiddenIn(state)), ...verifier };
     const merged = withLogins(present, mergedRole(isReplaced ? null : present, change));
     requireRole(caller, name, merged);
     specs.push([name, mayDo(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
@@ -108,11 +109,16 @@ function isPlain(password: string | null | undefined): password is string {
   return typeof password === "string" && !isScramVerifier(password);
 }
 
-/** The request without its password. @throws {ApiProblem} 422 for an invalid time. */
-export function roleFieldsOf(name: string, request: RoleRequest): RoleFields {
+/** The request without its password, and with the present values for masks. @throws {ApiProblem} 422 for an invalid time or mask. */
+export function roleFieldsOf(
+  name: string,
+  request: RoleRequest,
+  present: RoleSpec | null,
+  hides?: Hides,
+): RoleFields {
   const { state, validUntil, password: _, settings, databaseSettings, ...rest } = request;
-  const databases = Object.entries(databaseSettings ?? {}).map(
-    ([database, each]) => [database, textsOf(each)] as const,
+  const databases = mapValues(databaseSettings ?? {}, (each, database) =>
+    unmaskedValues(textsOf(each), own(present?.databaseSettings, database), hides),
   );
   return {
     ...rest,
@@ -120,8 +126,8 @@ export function roleFieldsOf(name: string, request: RoleRequest): RoleFields {
     ...(validUntil === undefined
       ? {}
       : { validUntil: validUntil === null ? null : instant(name, validUntil) }),
-    ...(settings === undefined ? {} : { settings: textsOf(settings) }),
-    ...(databaseSettings === undefined ? {} : { databaseSettings: Object.fromEntries(databases) }),
+    ...(settings && { settings: unmaskedValues(textsOf(settings), present?.settings, hides) }),
+    ...(databaseSettings === undefined ? {} : { databaseSettings: databases }),
   };
 }
 

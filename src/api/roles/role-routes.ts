@@ -1,6 +1,6 @@
 import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
-import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
+import { type DeclaredKind, declaredRoutes, type View } from "./declared-routes.ts";
 import type { ItemState } from "./declared-state.ts";
 import { describeRoleSpec } from "./describe-declared.ts";
 import {
@@ -58,9 +58,9 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
 
 export const roleRoutes = declaredRoutes(ROLES);
 
-function describeRole(name: string, role: RoleSpec, state: ItemState, now: string): RoleDocument {
+function describeRole(name: string, role: RoleSpec, state: ItemState, { hides, now }: View): RoleDocument {
   const { logins, isAbsent, isOnce, password } = role;
-  const { password: _, ...fields } = describeRoleSpec(role);
+  const { password: _, ...fields } = describeRoleSpec(role, hides);
   return {
     name,
     ...state,

@@ -92,8 +92,8 @@ type RoleFields = Omit<RoleSpec, "since">;
 
 type RoleCall = ClusterCall<typeof ROLE_PARAM>;
 
-function showRole({ ports, snapshot, params }: RoleCall): Promise<RoleDocument> {
-  return describeOne(ports, ROLES, snapshot, params.name);
+function showRole(call: RoleCall): Promise<RoleDocument> {
+  return describeOne(call, ROLES, call.params.name);
 }
 
 async function changeRole(

@@ -269,6 +269,7 @@ const identMap = t.Object({
 });
 
 const mirror = t.Object({
+  fromFiles: t.Optional(t.Array(t.String({ maxLength: 200 }), { maxItems: 10_000 })),
   roles: declarations,
   databases: declarations,
   drift: t.Union([t.Literal("correct"), t.Literal("report")]),

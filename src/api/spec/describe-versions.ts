@@ -1,7 +1,7 @@
 /** Versions of the cluster's settings. */
 
 import { isRecord } from "../../base/records.ts";
-import { type Hides, masked, placeAt, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
+import { type Hides, maskedAt } from "../../cluster/spec/secrets.ts";
 import { blame, leavesOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecChange, SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -63,8 +63,7 @@ interface ShownChange extends Omit<SpecChangeDocument, "path"> {
 /** Lists what was added or removed value by value. */
 function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly ShownChange[] {
   const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): ShownChange => {
-    const place = placeAt(SPEC_PLACE, of, hides);
-    const shown = { path: of, at: from, before: masked(was, place, hides), after: masked(is, place, hides) };
+    const shown = { path: of, at: from, before: maskedAt(of, was, hides), after: maskedAt(of, is, hides) };
     if (of[0] !== "declared" || is != null) return shown;
     return { ...shown, absence: is === null ? "removed" : "undeclared" };
   };
@@ -99,15 +98,11 @@ function isEmptyObject(value: unknown): boolean {
 export function describeBlame(state: ClusterState, prefix: string, hides: Hides): SpecBlameDocument {
   const all = blame(state)
     .filter(({ path }) => !isBookkeeping(path))
-    .map((each) => ({
-      ...each,
-      place: placeAt(SPEC_PLACE, each.path, hides),
-      path: pathText(named(state, each.path)),
-    }))
+    .map((each) => ({ ...each, keys: each.path, path: pathText(named(state, each.path)) }))
     .filter(({ path }) => path.startsWith(prefix));
-  const values = all.slice(0, BLAMED_MAX).map(({ path, place, value, version }) => ({
+  const values = all.slice(0, BLAMED_MAX).map(({ path, keys, value, version }) => ({
     path,
-    value: masked(value, place, hides),
+    value: maskedAt(keys, value, hides),
     generation: version?.generation ?? null,
     at: version === null ? null : toInstant(version.atMs),
     by: version === null ? null : (version.byName ?? version.by),

@@ -3,7 +3,7 @@ import { type Static, t } from "elysia";
 import { READ_ORIGIN } from "../../cluster/members/calls.ts";
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
 import { turnedAccess } from "../../cluster/site/mirror.ts";
-import { MASK } from "../../cluster/spec/secrets.ts";
+import { hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
@@ -13,7 +13,6 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { describeTags } from "../members/members-section.ts";
-import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
 
 const texts = (description: string) => t.Array(t.String(), { description });
@@ -60,15 +59,15 @@ export const fullSpecRoutes = [
     group: "spec",
     summary: "Show everything needed to rebuild the cluster",
     description:
-      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked. With a link, the pg_hba.conf rules are those of the primary cluster.",
+      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets, commands and connection strings are masked for every scope. With a link, the pg_hba.conf rules are those of the primary cluster.",
     answers: { 200: FullSpecSchema },
-    async show({ ports, snapshot, state, caller }) {
+    async show({ ports, snapshot, state }) {
       const origin = await originOf(ports, snapshot);
       return {
         name: state.name,
         spec: {
           members: describeTags(state),
-          ...describeSpec(state, asWriterHas(state), hiddenFrom(caller)),
+          ...describeSpec(state, asWriterHas(state), hiddenIn(state)),
         },
         initialize: origin && {
           encoding: origin.encoding,

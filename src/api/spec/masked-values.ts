@@ -1,17 +1,22 @@
 /** A masked secret that is sent back stands for the present value at the same place. */
 
 import { own } from "../../base/records.ts";
-import { unmasked } from "../../cluster/spec/secrets.ts";
+import { type Hides, MASK, unmasked } from "../../cluster/spec/secrets.ts";
 import { ApiProblem } from "../http/problem.ts";
 
 type Values = Readonly<Record<string, string | null>>;
 
-/** Parameters or settings by name, with their secrets. @throws {ApiProblem} 422 for a mask without a present value. */
-export function unmaskedValues(sent: Values = {}, present: Values = {}): Values {
+/**
+ * Parameters or settings by name, with their secrets.
+ *
+ * @param hides the names whose `***` is a mask. In a spec that is all of them, since it may be the export of a cluster with other secrets.
+ * @throws {ApiProblem} 422 for a mask without a present value.
+ */
+export function unmaskedValues(sent: Values = {}, present: Values = {}, hides: Hides = () => true): Values {
   return Object.fromEntries(
     Object.entries(sent).map(([name, given]) => {
-      if (given === null) return [name, null];
-      const value = unmasked(name, given, own(present, name) ?? undefined);
+      if (given === null || (given === MASK && !hides(name))) return [name, given];
+      const value = unmasked(given, own(present, name) ?? undefined);
       if (value === null) throw maskOfNothing(name);
       return [name, value];
     }),

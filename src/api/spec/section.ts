@@ -21,6 +21,8 @@ export interface SpecCall extends Pick<ClusterCall, "ports" | "caller" | "snapsh
   readonly declaresSettings?: boolean;
   /** The sender has the publishers' passwords from elsewhere than its file. */
   readonly hasPasswords?: boolean;
+  /** As in the change `change-spec`. */
+  readonly fromFiles?: readonly string[];
 }
 
 export interface Section<Key extends SectionKey = SectionKey, Schema extends TSchema = TSchema> {

@@ -15,7 +15,7 @@ import { identity } from "../identity/identity-section.ts";
 import { consensus } from "../members/consensus-section.ts";
 import { maintenance } from "../members/maintenance-section.ts";
 import { members } from "../members/members-section.ts";
-import { hiddenFrom } from "../parameters/hidden-from.ts";
+import { hiddenFrom, hiddenInExport } from "../parameters/hidden-from.ts";
 import { postgres } from "../parameters/postgres-section.ts";
 import { pooler } from "../pooler/pooler-section.ts";
 import { replication } from "../replication/replication-section.ts";
@@ -100,11 +100,13 @@ export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hide
  * @throws {ApiProblem} 422 for invalid values, and for a mask without a present value.
  */
 export function targetOf(call: SpecCall, body: SpecBody): ClusterSpec {
-  const { state, caller } = call;
-  const shown = describeSpec(state, state.spec, hiddenFrom(caller));
+  const { state } = call;
+  const shown = [hiddenFrom(call), hiddenInExport(call)].map((hides) =>
+    describeSpec(state, state.spec, hides),
+  );
   const changed = SECTIONS.flatMap(({ key, read }) => {
     const sent = body[key];
-    const isChanged = sent !== undefined && !isSameJson(sent, shown[key]);
+    const isChanged = sent !== undefined && !shown.some((each) => isSameJson(sent, each[key]));
     return isChanged ? [[key, sent && read(sent, call)]] : [];
   });
   return withSections(state.spec, Object.fromEntries(changed));

@@ -1,4 +1,5 @@
 import { t } from "elysia";
+import { hiddenIn } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
@@ -9,12 +10,13 @@ import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeTags, members, readTags } from "../members/members-section.ts";
-import { hiddenFrom } from "../parameters/hidden-from.ts";
+import { hiddenFrom, hiddenInExport } from "../parameters/hidden-from.ts";
 import { keepingArchive } from "../parameters/postgres-section.ts";
 import { withoutPastDrops, withPresentLogins } from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";
 import { skipMirrored } from "../site/skip-mirrored.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
+import { readFromFiles } from "./from-files.ts";
 import { SECTION_SCOPES } from "./section.ts";
 import { DOCUMENT_SECTIONS, describeSpec, SpecBodySchema, targetOf } from "./spec-body.ts";
 import {
@@ -31,6 +33,9 @@ import { validateSpec } from "./validate-spec.ts";
 
 const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
 
+const FROM_FILES = "Settings whose values are secrets from now on, separated by commas";
+const EXPORT = { export: queryFlag("Mask the secrets for `admin` too, as `guacamole spec export` does") };
+
 const sectionsByScope = SECTION_SCOPES.map((scope) => {
   const keys = DOCUMENT_SECTIONS.filter((each) => each.scope === scope).map(({ key }) => key);
   return `\`${scope}\` for ${keys.join(", ")}`;
@@ -43,11 +48,12 @@ export const specRoutes = [
     group: "spec",
     summary: "Show all settings of the cluster",
     description:
-      "In the form that `PUT /v1/spec` accepts. Secrets are masked; a masked value that is sent back stays unchanged. Commands, which may contain a secret, are shown to `admin` only.",
+      "In the form that `PUT /v1/spec` accepts. Passwords are masked; a masked value that is sent back stays unchanged. Other secrets and commands are shown to `admin` only.",
+    query: EXPORT,
     answers: { 200: SpecSchema },
-    show: ({ snapshot, state, caller }) => ({
+    show: ({ snapshot, state, caller, query }) => ({
       generation: state.generation,
-      spec: describeSpec(state, state.spec, hiddenFrom(caller)),
+      spec: describeSpec(state, state.spec, hiddenFrom({ caller, state }, query.export)),
       checksum: state.specHistory?.at(-1)?.checksum ?? null,
       members: describeInForce(snapshot),
     }),
@@ -65,6 +71,7 @@ export const specRoutes = [
       passwords: queryFlag(
         "Take passwords in plain text. Without it they are refused, so that none is kept in a file of settings. Sending the present one changes nothing",
       ),
+      fromFiles: t.Optional(t.String({ maxLength: 8_000, description: FROM_FILES })),
       keepArchive: queryFlag(
         "Keep `archive_mode`, `archive_command`, `archive_library`, `archive_timeout` and `restore_command`, unless they are sent",
       ),
@@ -80,7 +87,8 @@ export const specRoutes = [
       // The other sections are checked against the tags that come with them.
       const { tags, state, notices: ofNames } = readTags(asked.state, body.members);
       const call = { ...asked, state, snapshot: { ...asked.snapshot, state } };
-      const { caller, query } = call;
+      const { query } = call;
+      const files = readFromFiles(call, query.fromFiles);
       const declaresSettings = query.declare === "true";
       const sent = targetOf({ ...call, hasPasswords }, body);
       const kept = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
@@ -90,7 +98,7 @@ export const specRoutes = [
         body.backups?.archive,
       );
       const { change, after, notices, tried } = await validateSpec(
-        { ...call, declaresSettings },
+        { ...call, declaresSettings, ...files.change },
         target,
         tags,
       );
@@ -98,11 +106,10 @@ export const specRoutes = [
         ...changesBetween(describeTags(asked.state), describeTags(state), [members.key]),
         ...changesBetween(state.spec, after),
       ];
-      const changes = describeChanges(state, differences, hiddenFrom(caller));
-      return {
-        change,
-        result: { changes, notices: [...skipped, ...ofNames, ...notices, ...untried], tried },
-      };
+      // The list ends up in the log of whatever applies the file, so it is the same for every caller.
+      const changes = describeChanges(state, differences, hiddenIn({ fromFiles: files.all }));
+      const told = [...skipped, ...ofNames, ...notices, ...untried, ...files.notices];
+      return { change, result: { changes, notices: told, tried } };
     },
     show: ({ state, query }, result) => ({
       generation: state.generation,
@@ -125,7 +132,7 @@ export const specRoutes = [
       const older = requireChain(state)
         .toReversed()
         .filter(({ generation }) => generation < before);
-      const hides = hiddenFrom(caller);
+      const hides = hiddenInExport({ caller, state });
       const versions = older.slice(0, limit).map((version) => describeVersion(state, version, hides));
       const next = older.length > limit ? (versions.at(-1)?.generation ?? null) : null;
       return { generation: state.generation, versions, next };
@@ -136,11 +143,12 @@ export const specRoutes = [
     group: "spec",
     summary: "Show one version of the spec",
     params: { generation: generationOf("The generation of a stored version") },
+    query: EXPORT,
     answers: { 200: SpecAtSchema },
-    show: ({ state, caller, params: { generation } }) => ({
-      generation,
-      spec: describeSpec(state, requireVersion(state, generation), hiddenFrom(caller)),
-    }),
+    show({ state, caller, query, params: { generation } }) {
+      const hides = hiddenFrom({ caller, state }, query.export);
+      return { generation, spec: describeSpec(state, requireVersion(state, generation), hides) };
+    },
   }),
   read("GET /v1/spec/diff", {
     scope: "viewer",
@@ -153,7 +161,7 @@ export const specRoutes = [
     answers: { 200: SpecDiffSchema },
     show({ state, caller, query: { from, to = state.generation } }) {
       const changes = changesBetween(requireVersion(state, from), requireVersion(state, to));
-      return { from, to, changes: describeChanges(state, changes, hiddenFrom(caller)) };
+      return { from, to, changes: describeChanges(state, changes, hiddenInExport({ caller, state })) };
     },
   }),
   read("GET /v1/spec/blame", {
@@ -171,7 +179,7 @@ export const specRoutes = [
     answers: { 200: SpecBlameSchema },
     show({ state, caller, query }) {
       requireChain(state);
-      return describeBlame(state, query.path ?? "", hiddenFrom(caller));
+      return describeBlame(state, query.path ?? "", hiddenInExport({ caller, state }));
     },
   }),
   specChange("POST /v1/spec/history/:generation/rollback", {
@@ -195,7 +203,7 @@ export const specRoutes = [
       generation: state.generation,
       versions: requireChain(state)
         .slice(-1)
-        .map((version) => describeVersion(state, version, hiddenFrom(caller))),
+        .map((version) => describeVersion(state, version, hiddenInExport({ caller, state }))),
       next: null,
       notices: notices ?? [],
     }),

@@ -4,7 +4,6 @@ import type { Change } from "../../cluster/command.ts";
 import type { TagChange } from "../../cluster/member.ts";
 import { changedDeclaration, type DeclaredChanges } from "../../cluster/roles/declared.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import type { ClusterState } from "../../cluster/state.ts";
 import { requireHarmless } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
@@ -52,7 +51,7 @@ export async function validateSpec(
   }
   // There may be thousands of roles, so the command has only the declarations that differ.
   const declares = declaredChanges(present.declared, target.declared);
-  const change = changeTo(state, withSections(spec, { declared: present.declared }), declares, tags);
+  const change = changeTo(call, withSections(spec, { declared: present.declared }), declares, tags);
   const declared =
     declares === null ? present.declared : changedDeclaration(present.declared, declares, generation + 1);
   return { change, after: withSections(spec, { declared }), notices, tried };
@@ -66,13 +65,13 @@ export async function changeSections(call: SpecCall, values: SectionValues): Pro
 }
 
 function changeTo(
-  state: ClusterState,
+  { state, fromFiles }: SpecCall,
   spec: ClusterSpec,
   declares: DeclaredChanges | null,
   tags: readonly TagChange[],
 ): Change | null {
   const { generation } = state;
-  if (tags.length === 0 && isSameJson(spec, state.spec))
+  if (tags.length === 0 && fromFiles === undefined && isSameJson(spec, state.spec))
     return declares === null ? null : { kind: "declare", generation, changes: declares };
   return {
     kind: "change-spec",
@@ -80,6 +79,7 @@ function changeTo(
     spec,
     ...(declares === null ? {} : { declares }),
     ...(tags.length === 0 ? {} : { tags }),
+    ...(fromFiles && { fromFiles }),
   };
 }
 

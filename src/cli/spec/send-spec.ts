@@ -27,9 +27,10 @@ export async function sendSpec(
   options: SendOptions,
 ): Promise<SpecAppliedDocument> {
   const { dryRun, declare, keepArchive, ifGeneration, reason } = options;
+  const { hasPasswords, fromFiles } = spec;
   try {
     return await client.put("/v1/spec", {
-      query: { dryRun, declare, keepArchive, passwords: spec.hasPasswords || undefined },
+      query: { dryRun, declare, keepArchive, passwords: hasPasswords || undefined, fromFiles },
       body: checkedByServer(spec.sections),
       ifMatch: ifGeneration,
       reason,
@@ -39,6 +40,11 @@ export async function sendSpec(
     if (!(error instanceof CliError) || error.exitCode !== EXIT.refused) throw error;
     const { problem, hint } = error;
     if (problem === null || (problem.status !== 422 && problem.status !== 409)) throw error;
+    if (fromFiles !== undefined && problem.errors?.[0]?.field.startsWith("fromFiles") === true) {
+      const applied = await sendSpec(client, { ...spec, fromFiles: undefined }, options);
+      const notice = `Not masked, because this member's release cannot: ${fromFiles}. Apply the file again after the upgrade to 0.6.0.`;
+      return { ...applied, notices: [...applied.notices, notice] };
+    }
     if (problem.errors?.[0]?.field.startsWith("passwords") === true)
       throw new CliError(
         EXIT.refused,

@@ -102,10 +102,22 @@ function exportCommand(ports: CliPorts) {
     });
 }
 
-/** A stored version; undefined: the present one. */
-function specOf(client: Client, generation: number | undefined): Promise<SpecAtDocument | SpecDocument> {
-  if (generation === undefined) return client.get("/v1/spec");
-  return client.get("/v1/spec/history/:generation", { params: { generation } });
+/** A stored version without its secrets; undefined: the present one. */
+async function specOf(
+  client: Client,
+  generation: number | undefined,
+): Promise<SpecAtDocument | SpecDocument> {
+  const get = (query: { readonly export?: true }) =>
+    generation === undefined
+      ? client.get("/v1/spec", { query })
+      : client.get("/v1/spec/history/:generation", { params: { generation }, query });
+  try {
+    return await get({ export: true });
+  } catch (error) {
+    // A member before 0.6.0 does not know the flag, and answers as its release does.
+    if (error instanceof CliError && error.problem?.errors?.[0]?.field === "export") return get({});
+    throw error;
+  }
 }
 
 function diffCommand(ports: CliPorts) {

@@ -5,7 +5,7 @@ import type { SourceBody } from "../../api/site/site-documents.ts";
 import type { SpecForm } from "../../api/spec/spec-form.ts";
 import { isRecord, own } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
-import { MASK } from "../../cluster/spec/secrets.ts";
+import { isOwnSecret, MASK } from "../../cluster/spec/secrets.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readTextFile } from "../client/read-text.ts";
 import { readSource } from "../site/read-source.ts";
@@ -18,6 +18,8 @@ export interface SiteSpec {
   readonly sections: SpecSections;
   /** The sections have passwords out of files, so the request needs `?passwords=true`. */
   readonly hasPasswords: boolean;
+  /** The request's `?fromFiles`: settings out of files that are no secrets by their names. Undefined: there are none. */
+  readonly fromFiles: string | undefined;
   /** The body of `POST /v1/cluster/initialize`. */
   readonly initialize: InitializeBlock;
   readonly follow: FollowedSite | FollowedServer | null;
@@ -66,6 +68,9 @@ const SECRET_LENGTH_MIN = 20;
 const SITES_MAX = 20;
 const FLAWS_SHOWN = 20;
 const NOT_EMPTY = "Write its value ({} for an entry without settings) to keep it, or null to remove it.";
+/** The paths of parameters, of the settings of roles and databases, and of the options of rules, with a NUL between their keys. */
+const SETTING =
+  /^(?:postgres\0parameters|declared\0\w+\0[^\0]+\0(?:settings|databaseSettings)|access\0rules\0\d+\0options)\0/;
 const NO_PASSWORD = "Put it into a file of its own, and write {file: PATH} here.";
 
 /** Whether `specOfSite` needs the cluster's name. */
@@ -89,6 +94,7 @@ export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isSt
   return {
     sections,
     hasPasswords: site.hasPasswords(),
+    fromFiles: site.fromFiles.join() || undefined,
     initialize: initialize as InitializeBlock,
     follow: site.follow,
     followers,
@@ -232,6 +238,11 @@ class Site {
       const file = valueAt(this.#unread, ["follow", key, "file"]);
       return typeof file === "string" ? resolve(this.#file.directory, file) : [];
     });
+  }
+
+  get fromFiles(): readonly string[] {
+    const names = this.#references.flatMap((path) => (SETTING.test(path.join("\0")) ? path.slice(-1) : []));
+    return [...new Set(names)].filter((name) => !isOwnSecret(name));
   }
 
   get followed(): string | null {

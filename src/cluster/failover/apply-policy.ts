@@ -39,6 +39,9 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
       ...withWindowsUnder(withReturnsUnder(state, spec), spec, command.atMs),
       generation,
       spec,
+      ...(change.fromFiles && {
+        fromFiles: [...new Set(change.fromFiles.concat(state.fromFiles ?? []))].sort(),
+      }),
       reign: reignUnder(state, spec),
       ...droppedSlotsAfter(state, spec, generation),
       ...pauseAfter(state.restorePause, spec.declared),

@@ -10,11 +10,13 @@ import type { Applied } from "../applied.ts";
 import type { AuditedValue, Command } from "../command.ts";
 import {
   type Hides,
+  hiddenIn,
   isOwnSecret,
   isSecretParameter,
   MASK,
   masked,
-  mayCarrySecret,
+  maskedText,
+  maskedTextBefore8,
   type Place,
   placeIn,
   placeInList,
@@ -43,7 +45,7 @@ export function audited(before: ClusterState | null, command: Command, applied: 
   const { asked, by, atMs, change } = command;
   if (asked === undefined || !applied.outcome.ok || applied.state === null) return applied;
   // Forming a cluster would list everything as new, so the event is enough.
-  const values = before === null ? [] : compare(before, applied.state, hiddenAt(applied.state.featureLevel));
+  const values = before === null ? [] : compare(before, applied.state, maskingIn(applied.state));
   const byName = before?.tokens.find(({ id }) => id === by)?.name ?? asked.callerName ?? null;
   const entry = {
     name: `audit.${change.kind}`,
@@ -64,17 +66,24 @@ export function audited(before: ClusterState | null, command: Command, applied: 
 }
 
 /** The trail lies on disks in clear, and goes to syslog. Each earlier release knows fewer names of secrets. */
-function hiddenAt(featureLevel: number): Hides {
-  if (featureLevel >= 6) return mayCarrySecret;
-  return featureLevel < 5 ? isSecretParameter : isOwnSecret;
+function maskingIn(state: ClusterState): Masking {
+  const { featureLevel } = state;
+  const hides = featureLevel >= 6 ? hiddenIn(state) : featureLevel < 5 ? isSecretParameter : isOwnSecret;
+  return { hides, inText: featureLevel >= 8 ? maskedText : maskedTextBefore8 };
 }
 
-function compare(before: ClusterState, after: ClusterState, hides: Hides): readonly AuditedValue[] {
+type Masking = { readonly hides: Hides; readonly inText: typeof maskedText };
+
+function compare(before: ClusterState, after: ClusterState, masking: Masking): readonly AuditedValue[] {
   const [a, b] = [asRecord(before), asRecord(after)];
   return keysOf(a, b).flatMap((key) =>
     CONSEQUENCES.has(key)
       ? []
-      : difference({ path: key, place: placeIn(STATE_PLACE, key, hides), hides }, own(a, key), own(b, key)),
+      : difference(
+          { path: key, place: placeIn(STATE_PLACE, key, masking.hides), masking },
+          own(a, key),
+          own(b, key),
+        ),
   );
 }
 
@@ -82,10 +91,10 @@ function compare(before: ClusterState, after: ClusterState, hides: Hides): reado
 interface At {
   readonly path: string;
   readonly place: Place;
-  readonly hides: Hides;
+  readonly masking: Masking;
 }
 
-function difference({ path, place, hides }: At, before: unknown, after: unknown): readonly AuditedValue[] {
+function difference({ path, place, masking }: At, before: unknown, after: unknown): readonly AuditedValue[] {
   if (before === after) return [];
   // Two records are compared part by part, so that thousands of unchanged ones need not be written out.
   const isCompared = isRecord(before) && isRecord(after) && place.kind !== "secret";
@@ -94,18 +103,18 @@ function difference({ path, place, hides }: At, before: unknown, after: unknown)
   const lists = listsOf(before, after);
   const parts = lists === null ? partsOf(before, after) : namedParts(...lists);
   if (parts === null && lists !== null)
-    return listDifference({ path, place: placeInList(place), hides }, ...lists);
+    return listDifference({ path, place: placeInList(place), masking }, ...lists);
   if (parts === null)
-    return [{ path, before: textOf(before, place, hides), after: textOf(after, place, hides) }];
+    return [{ path, before: textOf(before, place, masking), after: textOf(after, place, masking) }];
   const [a, b] = parts;
   const told = keysOf(a, b).flatMap((key) => {
-    const within = lists === null ? placeIn(place, key, hides) : placeInList(place);
-    return difference({ path: `${path}.${key}`, place: within, hides }, own(a, key), own(b, key));
+    const within = lists === null ? placeIn(place, key, masking.hides) : placeInList(place);
+    return difference({ path: `${path}.${key}`, place: within, masking }, own(a, key), own(b, key));
   });
   if (told.length > 0 || lists === null) return told;
   // Only their order has changed.
   return [
-    { path, before: textOf(Object.keys(a), NAMES, hides), after: textOf(Object.keys(b), NAMES, hides) },
+    { path, before: textOf(Object.keys(a), NAMES, masking), after: textOf(Object.keys(b), NAMES, masking) },
   ];
 }
 
@@ -125,7 +134,7 @@ function listsOf(before: unknown, after: unknown): readonly [List, List] | null 
 }
 
 /** Of ordered lists: the part between the common beginning and the common end. */
-function listDifference({ path, place, hides }: At, before: List, after: List): readonly AuditedValue[] {
+function listDifference({ path, place, masking }: At, before: List, after: List): readonly AuditedValue[] {
   const [a, b] = [before, after].map((list) => list.map((each) => JSON.stringify(each)));
   if (a === undefined || b === undefined) return [];
   let start = 0;
@@ -135,8 +144,8 @@ function listDifference({ path, place, hides }: At, before: List, after: List): 
   const count = Math.max(a.length, b.length) - kept - start;
   return Array.from({ length: count }, (_, at) => ({
     path: `${path}[${start + at}]`,
-    before: start + at < a.length - kept ? textOf(before[start + at], place, hides) : null,
-    after: start + at < b.length - kept ? textOf(after[start + at], place, hides) : null,
+    before: start + at < a.length - kept ? textOf(before[start + at], place, masking) : null,
+    after: start + at < b.length - kept ? textOf(after[start + at], place, masking) : null,
   }));
 }
 
@@ -164,9 +173,9 @@ function maskOf(value: unknown): string | null {
   return value === undefined || value === null ? null : MASKED;
 }
 
-function textOf(value: unknown, place: Place, hides: Hides): string | null {
+function textOf(value: unknown, place: Place, masking: Masking): string | null {
   if (value === undefined) return null;
-  const text = JSON.stringify(masked(value, place, hides));
+  const text = JSON.stringify(masked(value, place, masking.hides, masking.inText));
   return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX)}…`;
 }
 

@@ -1,6 +1,6 @@
 /** Takes secrets out of guacamole's own documents and logs, for a support bundle. It is stricter than the API, because a bundle is passed on. */
 import { parseJson } from "../../base/nesting.ts";
-import { MASK, masked, maskedText, mayCarrySecret, STATE_PLACE } from "../spec/secrets.ts";
+import { hiddenIn, MASK, masked, maskedText, STATE_PLACE } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
 import { PLAIN_VALUE } from "./shown-spec.ts";
@@ -46,7 +46,7 @@ export function secretsOf(state: ClusterState): readonly string[] {
       differing(each, isObject(shown) ? shown[key] : shown),
     );
   };
-  return differing(state, masked(state, STATE_PLACE, mayCarrySecret)).filter(
+  return differing(state, masked(state, STATE_PLACE, hiddenIn(state))).filter(
     (secret) => !/^SCRAM-SHA-256\$|^[0-9a-f]{64}$/.test(secret),
   );
 }

@@ -47,15 +47,18 @@ const KEYS = [
   new RegExp(String.raw`\s--[\w-]*${SECRET_NAME}\s+${VALUE}`, "i"),
   new RegExp(String.raw`\bsshpass\s+-p\s*${VALUE}`),
   new RegExp(String.raw`\s(?:-u|--user)[\s=]['"]?[^\s:]+:${VALUE}`),
-  new RegExp(String.raw`(?:[?&]sig=|\bBearer\s+|://[^\s:/@]+:(?=\S+@))${VALUE}`),
+  new RegExp(String.raw`(?:[?&]sig=|\bBearer\s+|://[^\s:/@]*:(?=\S+@))${VALUE}`),
 ];
+
+/** Whether a command or a connection string seems to hold a key or a password. */
+export function seemsToHoldKey(text: string): boolean {
+  return KEYS.some((key) => key.test(text));
+}
 
 /** A sentence for each of the two commands among these parameters that seems to hold a key. */
 export function keysInCommands(parameters: Iterable<readonly [string, string | null]>): readonly string[] {
   const names = [...parameters].flatMap(([name, value]) =>
-    /^(archive|restore)_command$/i.test(name) && KEYS.some((key) => key.test(value ?? ""))
-      ? name.toLowerCase()
-      : [],
+    /^(archive|restore)_command$/i.test(name) && seemsToHoldKey(value ?? "") ? name.toLowerCase() : [],
   );
   return [...new Set(names)].map(
     (name) =>

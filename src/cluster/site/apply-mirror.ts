@@ -11,11 +11,12 @@ import { mirrorHashOf, mirrorOf } from "./mirror.ts";
 
 /** One step towards what the writing site has, as a version of this site's spec. */
 export function mirrorSite(state: ClusterState, command: Command, change: ChangeOf<"mirror-site">): Applied {
-  const { linkId, generation, step } = change;
+  const { linkId, generation, step, fromFiles } = change;
   if (state.link?.id !== linkId) return refuse(state, "link-unknown");
   if (state.following?.ending !== null) return refuse(state, "not-following");
   if (generation !== state.generation) return refuse(state, "stale-generation");
-  const same = { kind: "change-spec", generation, keepsDeclared: true } as const;
+  const secrets = fromFiles && { fromFiles };
+  const same = { kind: "change-spec", generation, keepsDeclared: true, ...secrets } as const;
   if ("declares" in step) {
     const applied = changeSpec(state, command, { ...same, spec: state.spec, declares: step.declares });
     if (!applied.outcome.ok || applied.state === null) return applied;

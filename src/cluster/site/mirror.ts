@@ -16,6 +16,8 @@ export interface Mirror extends MirroredAccess {
   readonly roles: Items<RoleSpec>;
   readonly databases: Items<DatabaseSpec>;
   readonly drift: "correct" | "report";
+  /** Which of its settings are secrets. It is sent along, and no part of the hash: a site may have more of them, or an earlier release. */
+  readonly fromFiles?: readonly string[];
 }
 
 /** As this site has it. */
@@ -23,6 +25,7 @@ export function mirrorOf({
   spec: { declared, access },
   requiresTls,
   powerfulRoles = null,
+  fromFiles,
 }: ClusterState): Mirror {
   return {
     roles: itemsOf(declared?.roles),
@@ -31,12 +34,13 @@ export function mirrorOf({
     access: access === undefined ? null : withoutRevision(access),
     requiresTls: requiresTls === true,
     powerfulRoles,
+    ...(fromFiles && { fromFiles }),
   };
 }
 
 /** Equal on both sites if they have the same. */
 export function mirrorHashOf(state: ClusterState): string {
-  const mirror = mirrorOf(state);
+  const { fromFiles: _, ...mirror } = mirrorOf(state);
   return hashJson(state.link?.isFirst === false ? turned(mirror) : mirror);
 }
 

@@ -91,6 +91,8 @@ export type SiteChange =
       readonly linkId: string;
       readonly generation: Generation;
       readonly step: MirrorStep;
+      /** As in `change-spec`. */
+      readonly fromFiles?: readonly string[];
     }
   | { readonly kind: "hear-site"; readonly linkId: string; readonly report: SiteReport }
   /** The primary stops, for the other site. `mark`: of its timeline. */

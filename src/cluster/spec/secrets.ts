@@ -1,11 +1,11 @@
 /**
  * Which parts of the cluster state are secret, by their place, and how they are masked. Names that people choose (of roles, databases,
  * members, rules) do not matter: a role can be called `secret_agent`, and is shown. A field that is not listed here is masked if its
- * name sounds secret, so a future field is hidden rather than shown.
+ * name sounds secret, so a future field is hidden rather than shown. Of parameters, settings and the options of rules, `hiddenIn` decides.
  */
 
-import { SECRET_OPTIONS } from "../hba/hba-rule.ts";
 import { MADE_KINDS, OBJECT_KINDS } from "../roles/grants.ts";
+import type { ClusterState } from "../state.ts";
 
 /** Which secrets a value contains. */
 export type Place =
@@ -18,17 +18,15 @@ export type Place =
   | { readonly kind: "settings" };
 
 /** Whether the value of this parameter is hidden. */
-export type Hides = (parameter: string) => boolean;
+export type Hides = (parameter: string, value?: unknown) => boolean;
 
 const SECRET: Place = { kind: "secret" };
 const PLAIN = fields({});
 /** Parameters by name. */
-export const SETTINGS_PLACE: Place = { kind: "settings" };
+const SETTINGS_PLACE: Place = { kind: "settings" };
 
 /** A rule for connections. */
-export const RULE_PLACE: Place = fields({
-  options: fields(Object.fromEntries([...SECRET_OPTIONS].map((name) => [name, SECRET]))),
-});
+export const RULE_PLACE: Place = fields({ options: SETTINGS_PLACE });
 
 const ROLE = fields({
   password: SECRET,
@@ -101,7 +99,7 @@ const CARRIER_WORD =
 const OWN_SECRET_WORD = /\..*(?:key|token|salt|credential)/i;
 /** In values that have parts of their own: connection strings and URLs. */
 const PASSWORD_SAID = /(passw(?:or)?d\s*=\s*)(?:'[^']*'|\S+)/gi;
-const PASSWORD_IN_URL = /(:\/\/[^\s:/@]+:)[^\s@]+@/g;
+const PASSWORD_IN_URL = /(:\/\/[^\s:/@]*:)[^\s@]+@/g;
 
 export const MASK = "***";
 
@@ -128,20 +126,36 @@ export function isCarrier(name: string): boolean {
   return CARRIERS.has(name.toLowerCase()) || CARRIER_WORD.test(name);
 }
 
-/** Whether the value of a parameter may contain a secret. Only callers who may set it see it. */
+/** Whether the value of a parameter may contain a secret, as far as its name tells. */
 export function mayCarrySecret(name: string): boolean {
   return isCarrier(name) || isOwnSecret(name);
 }
 
+/** Whether a setting is a secret: by its name, or because a value for that name has come from a file. */
+export function isSecretIn({ fromFiles }: Pick<ClusterState, "fromFiles">, name: string): boolean {
+  return isOwnSecret(name) || fromFiles?.includes(name.toLowerCase()) === true;
+}
+
+/** The rule for every reader of the spec: secrets are hidden, and so are the commands and connection strings that may contain one. */
+export function hiddenIn(state: Pick<ClusterState, "fromFiles">): Hides {
+  return (name) => isCarrier(name) || isSecretIn(state, name);
+}
+
+/** The field of a change that makes these settings secrets. It is left out if they are, or if a member may not know it. */
+export function newFromFiles(state: ClusterState, names: readonly string[] = []) {
+  const fromFiles = names.filter((name) => !isSecretIn(state, name));
+  return fromFiles.length === 0 || state.featureLevel < 8 ? {} : { fromFiles };
+}
+
 /** The kind of the value with this key in an object. */
-export function placeIn(place: Place, key: string, hides: Hides = isSecretParameter): Place {
+export function placeIn(place: Place, key: string, hides: Hides, value?: unknown): Place {
   switch (place.kind) {
     case "secret":
       return SECRET;
     case "names":
       return place.each;
     case "settings":
-      return hides(key) ? SECRET : PLAIN;
+      return hides(key, value) ? SECRET : PLAIN;
     default: {
       const field = Object.hasOwn(place.fields, key) ? place.fields[key] : undefined;
       return field ?? (SECRET_WORD.test(key) ? SECRET : PLAIN);
@@ -154,28 +168,39 @@ export function placeInList(place: Place): Place {
   return place.kind === "names" ? place.each : place;
 }
 
-/** The kind of the value at a path. */
-export function placeAt(place: Place, path: readonly string[], hides: Hides = isSecretParameter): Place {
-  return path.reduce((at, key) => placeIn(at, key, hides), place);
+/** The value at a path of the spec, with every secret masked. */
+export function maskedAt(path: readonly string[], value: unknown, hides: Hides): unknown {
+  const place = path.reduce((at, key) => placeIn(at, key, hides, value), SPEC_PLACE);
+  return masked(value, place, hides);
 }
 
 /** The value as JSON, with every secret masked. */
-export function masked(value: unknown, place: Place, hides: Hides = isSecretParameter): unknown {
+export function masked(value: unknown, place: Place, hides: Hides, inText = maskedText): unknown {
   if (value === null || value === undefined) return null;
   if (place.kind === "secret") return MASK;
-  if (typeof value === "string") return maskedText(value);
-  if (Array.isArray(value)) return value.map((each) => masked(each, placeInList(place), hides));
+  if (typeof value === "string") return inText(value);
+  if (Array.isArray(value)) return value.map((each) => masked(each, placeInList(place), hides, inText));
   if (typeof value !== "object") return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([key, each]) =>
-      each === undefined ? [] : [[key, masked(each, placeIn(place, key, hides), hides)]],
+      each === undefined ? [] : [[key, masked(each, placeIn(place, key, hides, each), hides, inText)]],
     ),
   );
+}
+
+/** The value of a parameter or setting for a reader. An empty one is shown: it is no secret, and no file could stand for it. */
+export function maskedSetting(name: string, value: string, hides: Hides): string {
+  return value !== "" && hides(name, value) ? MASK : maskedText(value);
 }
 
 /** A text with masked passwords. */
 export function maskedText(text: string): string {
   return text.replace(PASSWORD_SAID, `$1${MASK}`).replace(PASSWORD_IN_URL, `$1${MASK}@`);
+}
+
+/** The same as the audit trail stores it below feature level 8, where a URL without a user keeps its password. */
+export function maskedTextBefore8(text: string): string {
+  return text.replace(PASSWORD_SAID, `$1${MASK}`).replace(/(:\/\/[^\s:/@]+:)[^\s@]+@/g, `$1${MASK}@`);
 }
 
 /** Whether a text contains a mask in place of a password. */
@@ -189,8 +214,8 @@ export function hasMask(text: string): boolean {
  *
  * @returns null for a mask without a present value.
  */
-export function unmasked(parameter: string, given: string, present: string | undefined): string | null {
-  if (given === MASK && mayCarrySecret(parameter)) return present ?? null;
+export function unmasked(given: string, present: string | undefined): string | null {
+  if (given === MASK) return present ?? null;
   if (present !== undefined && given === maskedText(present)) return present;
   return hasMask(given) ? null : given;
 }

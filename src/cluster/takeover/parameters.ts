@@ -8,7 +8,7 @@ import {
   type Parameters,
   parametersOf,
 } from "../parameters/parameters.ts";
-import { isOwnSecret, MASK, maskedText } from "../spec/secrets.ts";
+import { isOwnSecret, maskedSetting, maskedText } from "../spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
 import type { ExistingServer } from "./existing-server.ts";
@@ -85,7 +85,7 @@ export function planParameters(takeover: Takeover): PlanPart {
 
 /** A value for people: without passwords, and visible if it is empty. */
 export function shownSetting(name: string, value: string): string {
-  return value !== "" && isOwnSecret(name) ? MASK : maskedText(value);
+  return maskedSetting(name, value, isOwnSecret);
 }
 
 function changesOn(

@@ -18,13 +18,14 @@ import { readMemberTls } from "./member-files.ts";
 export async function eraseSecrets(
   options: MemberProcessOptions,
   farewell: Omit<Farewell, "credentials"> | null,
+  fromFiles: readonly string[] = [],
 ): Promise<void> {
   const { config, log } = options;
   try {
     const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(config.dataDir);
     // First, since the CA's key matters most, and a supervisor may hang.
     eraseOwnFiles(config.dataDir);
-    if (config.postgres !== null) await eraseSupervisorsFiles(options, ca);
+    if (config.postgres !== null) await eraseSupervisorsFiles(options, ca, fromFiles);
     log.info("member.erased", {});
     if (farewell !== null) await sayErased({ ...farewell, credentials: { cert, key, ca } });
   } catch (error) {
@@ -53,7 +54,11 @@ function overwrite(path: string, bytes: number): void {
 }
 
 /** PostgreSQL gets a certificate that nobody trusts, so that `guacamole release` still leaves a server that starts. */
-async function eraseSupervisorsFiles({ config, clock }: MemberProcessOptions, caPem: string): Promise<void> {
+async function eraseSupervisorsFiles(
+  { config, clock }: MemberProcessOptions,
+  caPem: string,
+  fromFiles: readonly string[],
+): Promise<void> {
   const connected = await connectSupervisor({ socketPath: config.supervisorSocket, clock });
   if (!connected.ok) throw new Error(connected.error);
   try {
@@ -64,7 +69,7 @@ async function eraseSupervisorsFiles({ config, clock }: MemberProcessOptions, ca
     };
     const own = { shown: null, clients: null, memberPassword: "erased" };
     await ask(connected.value, { kind: "install-certificates", ...tls, own });
-    await ask(connected.value, { kind: "erase-secrets" });
+    await ask(connected.value, { kind: "erase-secrets", fromFiles });
   } finally {
     connected.value.close();
   }

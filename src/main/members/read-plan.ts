@@ -126,6 +126,7 @@ async function planOf(file: SpecFile, cluster: string, clusterSecret: string): P
   return {
     ...asked,
     mark: hashJson(asked),
+    fromFiles: spec.fromFiles,
     files: spec.files,
     explain(part, { why, errors = [] }) {
       if (part === "sections") return `${spec.placeOf({ detail: why, errors })}: ${why}`;

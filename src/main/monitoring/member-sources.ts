@@ -8,6 +8,8 @@ import { shownParameter, shownSpec } from "../../cluster/monitoring/shown-spec.t
 import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
 import { secretsOf } from "../../cluster/monitoring/without-secrets.ts";
 import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
+import { MASK, masked, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { Probe } from "../../postgres/probe.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
@@ -39,6 +41,8 @@ export function memberFile(
     if (!response.ok) throw new Error(`GET ${path} was answered with ${response.status}: ${text}`);
     return text;
   };
+  // The bundle shows only what is known to be harmless, which a value from a file never is.
+  const isFromFile = (name: string) => consensus.state.fromFiles?.includes(name.toLowerCase()) === true;
   const documentAt = (path: string) => async () => ({ document: parseJson(await read(path)) });
   const sources: Readonly<Record<SupportFileName, Source>> = {
     ...host.sources,
@@ -48,7 +52,9 @@ export function memberFile(
     "upgrade.json": documentAt("/v1/upgrade"),
     "slots.json": documentAt("/v1/replication/slots"),
     "metrics.txt": async () => ({ text: await read("/metrics") }),
-    "spec.json": async () => ({ document: shownSpec(consensus.state.spec) }),
+    "spec.json": async () => ({
+      document: shownSpec(masked(consensus.state.spec, SPEC_PLACE, isFromFile) as ClusterSpec),
+    }),
     "spec-history.json": documentAt("/v1/spec/history?limit=200"),
     "failovers.json": documentAt("/v1/history"),
     "operations.json": documentAt("/v1/operations"),
@@ -69,7 +75,7 @@ export function memberFile(
     "postgresql-settings.txt": async () => {
       if (probe === null) return WITNESS;
       const { settings } = await probe.settings(null, ASK_DEADLINE_MS);
-      return { text: settings.map(settingLine).join("") };
+      return { text: settings.map((each) => settingLine(each, isFromFile(each.name))).join("") };
     },
   };
   return supportFile(name, sources[name], [...host.secrets, ...secretsOf(consensus.state)], options.clock);
@@ -93,8 +99,11 @@ async function latestEvents(consensus: Consensus): Promise<Content> {
   };
 }
 
-function settingLine({ name, setting, unit, type, source, pendingRestart }: ServerSetting): string {
-  const value = type === "string" ? shownParameter(name, setting) : setting;
+function settingLine(
+  { name, setting, unit, type, source, pendingRestart }: ServerSetting,
+  isSecret: boolean,
+): string {
+  const value = isSecret ? MASK : type === "string" ? shownParameter(name, setting) : setting;
   const notes = [unit, source, pendingRestart ? "waits for a restart" : null].filter((note) => note !== null);
   return `${name} = ${JSON.stringify(value)}  # ${notes.join(", ")}\n`;
 }

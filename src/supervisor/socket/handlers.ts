@@ -271,9 +271,9 @@ export const HANDLERS = {
   "withdraw-pooler": ({ pooler }, { isOver }) => ({ isRunning: pooler.withdraw(isOver !== true) }),
   "finish-pooler": ({ pooler }, { withinMs }) => pooler.finish(withinMs),
   "end-pooler": ({ pooler }) => pooler.end(),
-  "erase-secrets": ({ pooler, access, configuration }) => {
+  "erase-secrets": ({ pooler, access, configuration }, { fromFiles = [] }) => {
     access.eraseSecrets();
-    configuration.eraseSecrets();
+    configuration.eraseSecrets(fromFiles);
     return pooler.end();
   },
 } satisfies Partial<Handlers>;

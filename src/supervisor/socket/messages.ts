@@ -578,7 +578,7 @@ export const MESSAGES = {
   "finish-pooler": message({ request: FINISH, deadlineMs: ({ withinMs }) => withinMs + 20_000 }),
   "end-pooler": message({ deadlineMs: 20_000 }),
   /** The member was removed: the pooler's files go, and the passwords and keys in rules, parameters and the upstream. */
-  "erase-secrets": message({ deadlineMs: 20_000 }),
+  "erase-secrets": message({ request: { fromFiles: optional(listOf(text)) }, deadlineMs: 20_000 }),
 };
 
 export type MessageKind = keyof typeof MESSAGES;

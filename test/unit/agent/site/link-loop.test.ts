@@ -10,7 +10,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { newsIn, wordOf } from "../../../../src/cluster/site/exchange.ts";
-import { mirrorOf } from "../../../../src/cluster/site/mirror.ts";
+import { mirrorHashOf, mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
@@ -132,6 +132,26 @@ test("the following site copies a new role and new addresses, under the other si
   expect(link?.other?.postgresAddresses).toHaveLength(2);
   expect(site.committed.map(({ change }) => change.kind)).toEqual(["update-link", "mirror-site"]);
 });
+
+test.each([
+  [7, undefined],
+  [8, ["app.jwt"]],
+])(
+  "at feature level %d the following site copies a setting from a file, and notes as secret: %j",
+  async (level, noted) => {
+    await using site = linked({ ...second, featureLevel: level }, first);
+    const declares = { roles: { app: { settings: { "app.jwt": "hush" } } } };
+    const { generation, spec } = first;
+    site.other.state = after(
+      { ...first, featureLevel: 8 },
+      { kind: "change-spec", generation, spec, declares, fromFiles: ["app.jwt"] },
+    );
+    await site.clock.pass(4_500);
+    expect(site.consensus.state.spec.declared?.roles).toMatchObject(declares.roles);
+    expect<unknown>(site.consensus.state.fromFiles).toEqual(noted);
+    expect(mirrorHashOf(site.consensus.state)).toBe(mirrorHashOf(site.other.state));
+  },
+);
 
 test("a link that nobody has used goes when its token expires", async () => {
   const invited = after(stateOf({ featureLevel: 6 }), {

@@ -382,7 +382,8 @@ describe("parameters that may contain a secret", () => {
 
   test("are shown to callers who may set them", async () => {
     for (const path of ["/v1/parameters", "/v1/spec", "/v1/spec/blame"]) {
-      expect(await values(path, ADMIN)).toContain("hush");
+      // People pass the history on, so a command with a key is masked there for everybody.
+      expect((await values(path, ADMIN)).includes("hush")).toBe(path !== "/v1/spec/blame");
       for (const token of [VIEWER, OPERATOR]) {
         const text = await values(path, token);
         expect(text).not.toContain("hush");

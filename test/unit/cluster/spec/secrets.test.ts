@@ -9,7 +9,7 @@ import type { MemberId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Scope } from "../../../../src/cluster/identity/identity.ts";
 import type { DatabaseSpec, RoleSpec } from "../../../../src/cluster/roles/declared.ts";
-import { masked, SPEC_PLACE, STATE_PLACE, unmasked } from "../../../../src/cluster/spec/secrets.ts";
+import { hiddenIn, masked, SPEC_PLACE, STATE_PLACE, unmasked } from "../../../../src/cluster/spec/secrets.ts";
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -120,7 +120,10 @@ describe("secrets are masked and names are shown", () => {
         fc.constantFrom<Scope[]>("viewer", "operator", "access", "admin"),
         (wished, scope) => {
           const state = stateWith(wished);
-          const hides = hiddenFrom({ by: "x", scopes: [scope] });
+          const hides = hiddenFrom({
+            caller: { by: "x", scopes: [scope], asked: { address: null, request: "GET" } },
+            state,
+          });
           const whole = JSON.stringify(describeSpec(state, wished, hides));
           const came = JSON.stringify(describeChanges(state, changesBetween(DEFAULT_SPEC, wished), hides));
           const went = JSON.stringify(describeChanges(state, changesBetween(wished, DEFAULT_SPEC), hides));
@@ -163,7 +166,7 @@ describe("secrets are masked and names are shown", () => {
 
   test("in the whole state", () => {
     const state = stateOf();
-    const text = JSON.stringify(masked(state, STATE_PLACE));
+    const text = JSON.stringify(masked(state, STATE_PLACE, hiddenIn(state)));
     for (const { secretHash } of [...state.tokens, ...state.joinTokens])
       expect(text).not.toContain(secretHash);
     expect(text).not.toContain("PRIVATE-KEY");
@@ -180,12 +183,12 @@ describe("secrets are masked and names are shown", () => {
     const wished = {
       declared: { databases: { secret_db: { privileges: grants, schemas, defaultPrivileges } } },
     };
-    expect(masked(wished, SPEC_PLACE)).toEqual(wished);
+    expect(masked(wished, SPEC_PLACE, hiddenIn({}))).toEqual(wished);
   });
 
   test("an unlisted field is masked if its name sounds secret", () => {
     const later = { declared: { roles: { secret_app: { nextPassword: HUSH, rotates: "daily" } } } };
-    expect(masked(later, SPEC_PLACE)).toEqual({
+    expect(masked(later, SPEC_PLACE, hiddenIn({}))).toEqual({
       declared: { roles: { secret_app: { nextPassword: "***", rotates: "daily" } } },
     });
   });
@@ -200,7 +203,7 @@ describe("a mask that is sent back", () => {
     ["app.api_secret", "***", HUSH, HUSH],
     ["app.conninfo", "host=a password=***", `host=a password=${HUSH}`, `host=a password=${HUSH}`],
     ["app.conninfo", "host=b password=***", `host=a password=${HUSH}`, null],
-  ])("%s %s, where %s is present, means %s", (parameter, given, present, meant) =>
-    expect(unmasked(parameter, given, present)).toBe(meant),
+  ])("%s %s, where %s is present, means %s", (_parameter, given, present, meant) =>
+    expect(unmasked(given, present)).toBe(meant),
   );
 });

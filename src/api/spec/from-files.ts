@@ -1,0 +1,25 @@
+/** The settings whose values the sender of a spec has read from files. They are secrets whatever their names. */
+import { parseParameterName } from "../../cluster/parameters/parameters.ts";
+import { isSecretIn, newFromFiles } from "../../cluster/spec/secrets.ts";
+import { mayDo } from "../http/access.ts";
+import { contradiction, type SpecCall } from "./section.ts";
+
+const NAMES_MAX = 1_000;
+
+/** Their part of the change, all such names after it, and what the sender is told. @throws {ApiProblem} 422 */
+export function readFromFiles({ state, caller: { scopes } }: SpecCall, sent = "") {
+  const named = new Set(sent.split(",").flatMap((name) => parseParameterName(name) ?? []));
+  const names = [...named].filter((name) => !isSecretIn(state, name));
+  const all = [...(state.fromFiles ?? []), ...names];
+  // A viewer may send a spec to compare it, and changes nothing.
+  if (names.length === 0 || !(mayDo(scopes, "operator") || mayDo(scopes, "access")))
+    return { change: {}, all, notices: [] };
+  if (all.length > NAMES_MAX)
+    throw contradiction(names.join(", "), `at most ${NAMES_MAX} names can have values from files`);
+  const change = newFromFiles(state, names);
+  const notice =
+    change.fromFiles === undefined
+      ? `Not masked, because the upgrade is not finished: ${names.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
+      : `Settings from files are secrets, and stay masked. New among them: ${names.join(", ")}.`;
+  return { change, all, notices: [notice] };
+}
