@@ -1,6 +1,6 @@
 /** Configured and active values of PostgreSQL's parameters. */
 import type { MemberId } from "../../base/ids.ts";
-import { mapValues } from "../../base/records.ts";
+import { mapValues, own } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
 import { isInEffect, PRELOADED, settingNamed } from "../../cluster/parameters/check-parameters.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
@@ -56,7 +56,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     drift: state.spec.postgres?.drift ?? "correct",
     parameters: shownNames(layers, asked, names).map((name) => ({
       ...describeKind(layers, name, of(name), of(PRELOADED)?.pendingRestart === true),
-      overrides: describeOverrides(name, overridesOf(asked[0]?.said, name), hides),
+      overrides: describeOverrides(name, own(asked[0]?.said.overrides, name.toLowerCase()), hides),
       members: stayingDataMembers(state).map((member) => {
         const answer = answers.get(member.id);
         const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
@@ -117,13 +117,6 @@ function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSet
       .filter((setting) => sourceOf(setting, null) === "alter-system")
       .map((setting) => ({ name: setting.name.toLowerCase(), value: showValue(setting) }))
   );
-}
-
-/** The name comes from the request, and may be `constructor`. */
-function overridesOf(said: ServerSettings | undefined, name: string): ParameterOverrides | undefined {
-  const overrides = said?.overrides ?? {};
-  const key = name.toLowerCase();
-  return Object.hasOwn(overrides, key) ? overrides[key] : undefined;
 }
 
 /** The value, or a mask if the caller may not see it. */

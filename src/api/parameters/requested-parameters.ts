@@ -1,3 +1,4 @@
+import { isSetAnyway } from "../../cluster/parameters/parameter-rules.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   type ParameterChanges,
@@ -38,11 +39,12 @@ export function parseChange(state: ClusterState, body: ParametersChange): Parame
   };
 }
 
+/** A value that guacamole sets anyway is not stored: a member of an earlier release would refuse a spec that brings it. */
 function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): ParameterChanges {
   return Object.fromEntries(
-    Object.entries(changes).map(([name, value]) => [
-      requireName(name),
-      value === null ? null : textOfValue(value),
-    ]),
+    Object.entries(changes).map(([written, value]) => {
+      const name = requireName(written);
+      return [name, value === null || isSetAnyway(name, textOfValue(value)) ? null : textOfValue(value)];
+    }),
   );
 }

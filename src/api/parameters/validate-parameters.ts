@@ -139,7 +139,7 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
   ];
   if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
   throw lacksScope(
-    `${guarded.join(", ")}: this can end archiving, run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    `${guarded.join(", ")}: this can end archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );
 }
 

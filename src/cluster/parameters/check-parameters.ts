@@ -2,6 +2,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { own } from "../../base/records.ts";
 import {
+  FIXED,
   isStandbyLimit,
   ONCE_SETTABLE,
   ownerOf,
@@ -188,7 +189,9 @@ export function noticesOf(
   keepsAltered = false,
   isBeforeStart = false,
 ): readonly string[] {
-  const named = (isBeforeStart ? [] : namesOf(change)).flatMap((name) => {
+  const fixed = namesOf(change).filter((name) => FIXED.some(({ names }) => names.includes(name)));
+  const changed = namesOf(change).filter((name) => !fixed.includes(name));
+  const named = (isBeforeStart ? [] : changed).flatMap((name) => {
     for (const { answer } of servers) {
       const setting = settingNamed(answer, name);
       if (setting !== null) return [setting];
@@ -219,7 +222,7 @@ export function noticesOf(
   const atConnect = of(({ context }) => context === "backend" || context === "superuser-backend");
   const limits = of(({ name }) => isStandbyLimit(name) && waits(name));
   const libraries = Map.groupBy(
-    namesOf(change).filter(
+    changed.filter(
       (name) =>
         (!isBeforeStart || isCustom(name)) &&
         servers.every(({ answer }) => settingNamed(answer, name) === null),
@@ -242,6 +245,7 @@ export function noticesOf(
     ...[...new Set(changesOf(change).map(({ name }) => name))]
       .filter((name) => ONCE_SETTABLE.has(name))
       .map((name) => `${name} has no effect, because guacamole sets it: ${ownerOf(name)}.`),
+    ...(fixed.length === 0 ? [] : [`${fixed.join(", ")}: always set by guacamole, so nothing is stored.`]),
     ...[...libraries].map(([when, names]) => `${names.join(", ")}: ${when}.`),
   ];
 }

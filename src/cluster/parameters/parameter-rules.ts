@@ -1,4 +1,7 @@
 /** What the name of a parameter says about who may set it, and where. */
+import { own } from "../../base/records.ts";
+import { normalizeValue } from "./parameter-value.ts";
+import type { ServerSetting } from "./server-settings.ts";
 import { namesInSetting } from "./setting-list.ts";
 
 /**
@@ -43,6 +46,26 @@ const OWNED: Readonly<Record<string, string>> = {
   recovery_target_timeline: "standbys always follow the newest timeline",
 };
 
+/**
+ * The owned parameters that have one value on every host, in every role and in every replication mode, as `pg_settings` shows it. A test
+ * holds this list to what `postgres/parameters/render-config.ts` writes.
+ */
+export const FIXED: readonly (Pick<ServerSetting, "type" | "unit"> & { value: string; names: string[] })[] = [
+  { type: "bool", unit: null, value: "on", names: ["fsync", "full_page_writes", "synchronous_commit"] },
+  { type: "bool", unit: null, value: "on", names: ["hot_standby", "ssl", "wal_log_hints"] },
+  { type: "bool", unit: null, value: "off", names: ["restart_after_crash", "wal_receiver_create_temp_slot"] },
+  { type: "string", unit: null, value: "latest", names: ["recovery_target_timeline"] },
+  { type: "integer", unit: "s", value: "1", names: ["wal_receiver_status_interval"] },
+  { type: "integer", unit: "ms", value: "60000", names: ["wal_sender_timeout"] },
+];
+
+/** Whether guacamole gives the parameter this value anyway, in whichever spelling. */
+export function isSetAnyway(name: string, text: string): boolean {
+  const fixed = FIXED.find(({ names }) => names.includes(name));
+  const read = fixed && normalizeValue(text, { ...fixed, min: null, max: null, choices: null });
+  return read?.ok === true && read.value === fixed?.value;
+}
+
 /** Releases have accepted these, so scripts and spec files may set them. They are stored, and have no effect. */
 export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
   "sync_replication_slots",
@@ -54,9 +77,7 @@ const RECOVERY_TARGET = /^recovery_target(_|$)/;
 
 /** Where what this parameter says is asked for instead; null: it may be set. */
 export function ownerOf(name: string): string | null {
-  const owner = Object.hasOwn(OWNED, name) ? OWNED[name] : undefined;
-  if (owner !== undefined) return owner;
-  return RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null;
+  return own(OWNED, name) ?? (RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null);
 }
 
 /**
@@ -76,7 +97,7 @@ export const ARCHIVE_PARAMETERS: readonly string[] = [
   "archive_timeout",
 ];
 
-/** What can end archiving, runs programs, loads code, writes files of any name, lets damage pass, or could lock the member out. */
+/** What can end archiving, runs programs, loads code, opens files of any name, lets damage pass, or could lock the member out. */
 const GUARDED: ReadonlySet<string> = new Set([
   ...ARCHIVE_PARAMETERS,
   "allow_system_table_mods",
@@ -98,6 +119,7 @@ const GUARDED: ReadonlySet<string> = new Set([
   "log_filename",
   "recovery_end_command",
   "session_replication_role",
+  "ssl_dh_params_file",
   "ssl_passphrase_command",
   "ssl_passphrase_command_supports_reload",
   "ssl_sni",
@@ -123,7 +145,7 @@ const SWALLOWING_ENCODING =
 
 /** Of extensions: words that mean the same. */
 const GUARDED_WORD =
-  /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc)$/;
+  /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc|(?:archive|log)_directory|log_filename|datapath)$/;
 
 /** Whether only `admin` may change it, or set it to this value. */
 export function isGuarded(name: string, value: string | null = null): boolean {

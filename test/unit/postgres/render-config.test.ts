@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { isGuarded, ownerOf } from "../../../src/cluster/parameters/parameter-rules.ts";
+import { FIXED, isGuarded, isSetAnyway, ownerOf } from "../../../src/cluster/parameters/parameter-rules.ts";
 import { parametersOf } from "../../../src/cluster/parameters/parameters.ts";
 import { renderHba, renderIdent } from "../../../src/postgres/hba/render-hba.ts";
 import {
@@ -65,6 +65,16 @@ describe("the parameters of the spec", () => {
     expect(hashSettings({ ...SETTINGS, parameters: turned })).toBe(hashSettings(wanted));
     // As every release makes it: a supervisor that stayed says the same.
     expect(hashSettings(SETTINGS)).toBe("cb8e37e288b17a77");
+  });
+
+  test("are accepted as set anyway only with the value that every server gets, in every role and mode", () => {
+    for (const upstream of [null, { host: "10.0.0.2", port: 5432 }])
+      for (const synchronousStandbyNames of [null, { k: 1, names: ["m2"] }]) {
+        const owned = ownedSettings({ ...SETTINGS, upstream, synchronousStandbyNames }, PLACES);
+        expect(
+          FIXED.flatMap(({ names }) => names).filter((name) => !isSetAnyway(name, owned.get(name) ?? "")),
+        ).toEqual([]);
+      }
   });
 
   test("never include guacamole's own: the list of refused parameters is the list of written ones", () => {

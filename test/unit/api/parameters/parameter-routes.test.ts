@@ -133,6 +133,24 @@ describe("PATCH /v1/parameters", () => {
     });
   });
 
+  test("accepts the values that guacamole sets anyway, also in a spec, and stores none of them", async () => {
+    const of = world();
+    const same = {
+      Hot_Standby: "ON",
+      wal_log_hints: true,
+      synchronous_commit: 1,
+      wal_sender_timeout: "1min",
+    };
+    const alone = await read<ParametersDocument>(await change(of, { cluster: same }));
+    expect(alone.notices).toEqual([expect.stringContaining("hot_standby")]);
+    expect(of.fake.commands).toEqual([]);
+    const parameters = { cluster: { ...same, work_mem: "1MB" }, standby: { fsync: "yes" } };
+    expect((await change(of, parameters)).status).toBe(200);
+    expect(of.fake.state?.spec.postgres?.parameters).toEqual({ cluster: { work_mem: "1MB" } });
+    expect((await ask(of, "PUT", "/v1/spec", { postgres: { parameters } })).status).toBe(200);
+    expect(of.fake.commands).toHaveLength(1);
+  });
+
   test("has each server try its configuration in both roles", async () => {
     const of = world();
     await change(of, { cluster: { work_mem: "1MB" }, primary: { work_mem: "2MB" } });
@@ -155,6 +173,10 @@ describe("PATCH /v1/parameters", () => {
     [{ cluster: { work_mem: "1kB" } }, 422, "parameter-invalid"],
     [{ cluster: { work_memory: "1MB" } }, 422, "parameter-unknown"],
     [{ cluster: { synchronous_standby_names: "*" } }, 422, "parameter-owned"],
+    [{ cluster: { synchronous_commit: "local" } }, 422, "parameter-owned"],
+    [{ cluster: { hot_standby: false } }, 422, "parameter-owned"],
+    [{ cluster: { wal_sender_timeout: 60 } }, 422, "parameter-owned"],
+    [{ cluster: { wal_receiver_timeout: "60s" } }, 422, "parameter-owned"],
     [{ primary: { max_connections: "200" } }, 422, "parameter-invalid"],
     [{ members: { m9: { work_mem: "1MB" } } }, 409, "member-unknown"],
   ])("refuses %j with %d %s, and changes nothing", async (body, status, code) => {

@@ -435,6 +435,9 @@ test("parameters that run programs or load code need admin, also those of extens
     "extension_destdir",
     "session_replication_role",
     "pgsodium.getkey_script",
+    "ssl_dh_params_file",
+    "pgaudit.log_directory",
+    "basic_archive.archive_directory",
   ])
     expect(isGuarded(name)).toBe(true);
   for (const name of ["work_mem", "pg_stat_statements.max", "checkpoint_timeout", "log_min_messages"])
