@@ -25,5 +25,6 @@ export function findKeyLine(text: string, key: string): number | null {
 export function hintFor(line: string): string {
   const hidden = hiddenCharacter(line);
   if (hidden !== null) return `: ${hidden} is in that line, type a blank instead`;
+  if (/=\s*(?:True|TRUE|False|FALSE)\s*(?:#|$)/.test(line)) return ": write true or false in lower case";
   return /=\s*[^\s"'[{\d]/.test(line) ? ": text stands in double quotes" : "";
 }

@@ -407,6 +407,8 @@ describe("values with typing errors", () => {
   });
 
   test.each([
+    ["no-sync = True", wording("true-or-false-in-lower-case")],
+    ["name = Trueman", wording("text-stands-in-double-quotes")],
     ["name = m1", wording("text-stands-in-double-quotes")],
     ['name\u00a0= "m1"', wording("is-in-that-line-type", `${wording("no-break-space")} (U+00A0)`)],
     [
