@@ -20,7 +20,7 @@ import {
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../dispatch/archive-now.ts";
 import { listBackups } from "../../dispatch/plan-rehearsal.ts";
-import { parseInstant, toInstant } from "../http/instant.ts";
+import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, granted, invalidInput } from "../http/problem.ts";
 import {
@@ -95,15 +95,15 @@ export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs:
     return { kind: "lsn", value: toLsn, lsn: lsn.value };
   }
   if (to === undefined) return { kind: "latest", value: "" };
-  const isUtc = /:\d{2}(\.\d+)?$/.test(to.trim()) && !/[+-]\d{2}:\d{2}$/.test(to.trim());
-  const at = parseInstant(isUtc ? `${to.trim()}Z` : to.replace(/ (?=[+-]\d[\d:]*$)/, ""));
+  const value = withZone(to);
+  const at = parseInstant(value);
   if (!at.ok) throw invalidInput(`The target ${at.error}. Without a zone it is UTC.`);
   if (at.value < 0) throw invalidInput("The target is before 1970.");
   if (at.value > nowMs + SKEW_MS)
     throw invalidInput(
       `The target ${toInstant(at.value)} is in the future: it is ${toInstant(nowMs)} now. Without a zone it is UTC.`,
     );
-  return { kind: "time", value: to.trim(), atMs: at.value };
+  return { kind: "time", value, atMs: at.value };
 }
 
 /** The best first. */

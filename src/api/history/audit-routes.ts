@@ -2,7 +2,7 @@ import { t } from "elysia";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { read } from "../http/endpoint.ts";
-import { parseInstantOrDay } from "../http/instant.ts";
+import { parseInstantOrDay, withZone } from "../http/instant.ts";
 import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
 import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
@@ -80,8 +80,7 @@ function filterOf(
  * time.
  */
 function startOf(since: string): number {
-  const isLocal = /^\d{4}-\d{2}-\d{2}[T ][\d:.]+$/i.test(since);
-  const at = parseInstantOrDay(isLocal ? `${since}Z` : since);
+  const at = parseInstantOrDay(withZone(since));
   if (at.ok) return at.value;
   throw invalidInput(`since (query): ${at.error}`);
 }

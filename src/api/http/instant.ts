@@ -1,9 +1,11 @@
-/** Reads times as people write them: RFC 3339, and PostgreSQL's output. */
+/** Writes times with their zone, and reads them as people write or paste them: RFC 3339, PostgreSQL's output, and guacamole's own. */
 import { err, ok, type Result } from "../../base/result.ts";
 
 const DAY = /^\d{4}-\d{2}-\d{2}$/;
 const INSTANT =
-  /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)|([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
+  /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)| ?([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
+/** The maintenance windows are listed with it. */
+const WEEKDAY = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) /;
 const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
 
 /**
@@ -13,7 +15,7 @@ const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z
  * @returns milliseconds of the wall clock.
  */
 export function parseInstant(text: string): Result<number, string> {
-  const plain = text.trim();
+  const plain = text.trim().replace(WEEKDAY, "");
   const [, date, minutes, seconds = ":00", fraction = "", zulu, hours, zoneMinutes = "00"] =
     INSTANT.exec(plain) ?? [];
   if (date === undefined || minutes === undefined) return err(whyNone(plain));
@@ -24,7 +26,13 @@ export function parseInstant(text: string): Result<number, string> {
   return isDay(date) && !Number.isNaN(wallMs) ? ok(wallMs) : err(`is not a valid time: ${EXAMPLE}`);
 }
 
-/** The same, or a date, which stands for its beginning in UTC. */
+/** A time without a zone gets that of UTC. The digits stay, because PostgreSQL reads a target to the microsecond. */
+export function withZone(text: string): string {
+  const plain = text.trim().replace(WEEKDAY, "");
+  return /[T ]\d{2}:\d{2}[:.\d]*$/i.test(plain) ? `${plain}+00:00` : plain;
+}
+
+/** Like `parseInstant`, or a date, which stands for its beginning in UTC. */
 export function parseInstantOrDay(text: string): Result<number, string> {
   const plain = text.trim();
   return DAY.test(plain) && isDay(plain) ? ok(Date.parse(`${plain}T00:00:00Z`)) : parseInstant(plain);
@@ -57,4 +65,11 @@ function whyNone(text: string): string {
 
 export function toInstant(wallMs: number): string {
   return new Date(wallMs).toISOString();
+}
+
+/** `2027-01-31 03:00:00 +01:00`, in this zone or else in the local one. */
+export function toLocalTime(wallMs: number, timeZone?: string): string {
+  // Swedish dates are written as in ISO 8601.
+  const time = new Date(wallMs).toLocaleString("sv", { timeZone, timeZoneName: "longOffset" });
+  return time.replace("−", "-").replace(/GMT$/, "+00:00").replace("GMT", "");
 }

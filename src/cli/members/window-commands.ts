@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { toLocalTime } from "../../api/http/instant.ts";
 import type { WindowDocument } from "../../api/members/window-documents.ts";
 import { DEFAULT_TIME_ZONE } from "../../base/schedule.ts";
 import { askAndPrint, clientCommand, yesOrNo } from "../client/client-command.ts";
@@ -90,9 +91,6 @@ function renderWindow({ window, next, restartWindow }: WindowDocument): string {
 
 /** `Sun 2027-01-31 03:00:00 +01:00` */
 function inZone(instant: string, timeZone: string): string {
-  const format = (locale: string, fields: Intl.DateTimeFormatOptions) =>
-    new Date(instant).toLocaleString(locale, { timeZone, ...fields });
-  // Swedish dates are written as in ISO 8601.
-  const time = format("sv", { timeZoneName: "longOffset" }).replace("−", "-").replace(/GMT$/, "+00:00");
-  return `${format("en", { weekday: "short" })} ${time.replace("GMT", "")}`;
+  const day = new Date(instant).toLocaleString("en", { timeZone, weekday: "short" });
+  return `${day} ${toLocalTime(Date.parse(instant), timeZone)}`;
 }

@@ -1,4 +1,4 @@
-import { parseInstant, toInstant } from "../../api/http/instant.ts";
+import { parseInstant, toInstant, withZone } from "../../api/http/instant.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -47,8 +47,7 @@ export function replayCommand(ports: CliPorts) {
 
 /** @throws {CliError} if it is no time. */
 function inUtc(text: string): string {
-  const named = parseInstant(text);
-  const read = named.ok ? named : parseInstant(`${text}Z`);
-  if (!read.ok) throw new CliError(EXIT.usage, `--until ${named.ok ? "" : named.error}`);
+  const read = parseInstant(withZone(text));
+  if (!read.ok) throw new CliError(EXIT.usage, `--until ${read.error}`);
   return toInstant(read.value);
 }

@@ -81,7 +81,7 @@ function Restorable({
             "No recovery window is known"
           ) : (
             <>
-              Restorable from <Moment at={restorable.from} /> to <Moment at={restorable.until} />
+              Restorable from <Moment at={roundedUp(restorable.from)} /> to <Moment at={restorable.until} />
             </>
           )}
         </h2>
@@ -146,4 +146,9 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
       />
     </>
   );
+}
+
+/** The window's start is shown in whole seconds, and a time before it cannot be restored. */
+function roundedUp(at: string): string {
+  return new Date(Math.ceil(Date.parse(at) / 1_000) * 1_000).toISOString();
 }

@@ -7,7 +7,7 @@ import { useRead } from "../client/use-read.ts";
 import { Card, Loaded } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
 import { Icon, type IconName } from "../parts/icon.tsx";
-import { Clock, dayOf, ZONE } from "../parts/time.tsx";
+import { dayOf, Moment } from "../parts/time.tsx";
 import { sentence, type Tone } from "../parts/words.ts";
 import { FailoverView } from "./failover-view.tsx";
 import { type Entry, lineOfTime } from "./line-of-time.ts";
@@ -78,8 +78,7 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
         </Card>
       ))}
       <p class="quiet">
-        Times are in {ZONE}. Of each kind the latest are shown; <Command text="guacamole audit" /> reaches
-        further back.
+        Of each kind the latest are shown; <Command text="guacamole audit" /> reaches further back.
       </p>
     </>
   );
@@ -101,7 +100,7 @@ function EntryView({ entry }: { readonly entry: Entry }) {
     <li>
       <details open={isOpen.value} onToggle={({ currentTarget }) => (isOpen.value = currentTarget.open)}>
         <summary>
-          <Clock at={entry.at} />
+          <Moment at={entry.at} />
           <span class={`mark ${tone}`}>
             <Icon name={icon} />
           </span>

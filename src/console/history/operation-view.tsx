@@ -3,7 +3,7 @@ import { nameOfOperation, renderProgress } from "../../api/history/operation-wor
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { ActButton } from "../acting/act-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
-import { Clock } from "../parts/time.tsx";
+import { Moment } from "../parts/time.tsx";
 import type { Tone } from "../parts/words.ts";
 
 interface Props {
@@ -76,7 +76,7 @@ export function OperationLog({ operation }: Props) {
     <ol class="log">
       {operation.log.map(({ at, message }) => (
         <li>
-          <Clock at={at} />
+          <Moment at={at} />
           <span>{message}</span>
         </li>
       ))}

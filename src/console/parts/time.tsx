@@ -1,31 +1,19 @@
 /** Times, in the browser's zone. Each has its exact instant as its title. */
+import { toLocalTime } from "../../api/http/instant.ts";
 import { wallMs } from "../client/clock.ts";
 import { renderSpan } from "./words.ts";
 
-const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
-const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
 const DAY = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
 
 interface At {
   readonly at: string;
 }
 
-/** `03:12:04` */
-export function Clock({ at }: At) {
-  return (
-    <time dateTime={at} title={at}>
-      {CLOCK.format(new Date(at))}
-    </time>
-  );
-}
-
-/** The time, with its date unless that is today. */
+/** `2026-12-27 03:12:04 +01:00`, which can be pasted into `--to`. */
 export function Moment({ at }: At) {
-  const date = DATE.format(new Date(at));
   return (
     <time dateTime={at} title={at}>
-      {date === DATE.format(wallMs.value) ? "" : `${date}, `}
-      {CLOCK.format(new Date(at))}
+      {toLocalTime(Date.parse(at))}
     </time>
   );
 }
@@ -43,6 +31,3 @@ export function Since({ at }: At) {
 export function dayOf(at: string): string {
   return DAY.format(new Date(at));
 }
-
-/** The name of the zone that all times are in. */
-export const ZONE = CLOCK.resolvedOptions().timeZone;

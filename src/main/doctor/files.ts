@@ -90,9 +90,8 @@ function examineCertificate(
 ): HostFinding {
   if (!own.ok) return { subject, state: "wrong", detail: own.error, hint: null };
   const { endsAtMs } = own.value;
-  const day = new Date(endsAtMs).toISOString().slice(0, 10);
   const isSoon = endsAtMs < wallMs + ENDS_SOON_MS;
-  const detail = `${files.certificateFile}, ${endsAtMs < wallMs ? "ended" : "until"} ${day}`;
+  const detail = `${files.certificateFile}, ${endsAtMs < wallMs ? "ended" : "until"} ${new Date(endsAtMs).toISOString()}`;
   const hint = isSoon ? "A renewed one is taken from the same files, without a restart." : null;
   return { subject, state: isSoon ? "doubtful" : "good", detail, hint };
 }
