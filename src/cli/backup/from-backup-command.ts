@@ -1,4 +1,5 @@
 import type { FromBackupDocument, NewClusterDocument } from "../../api/backup/from-backup-documents.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { resolveConnection } from "../client/connection.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -6,8 +7,9 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
-import { warnFirst } from "../client/warn-first.ts";
+import { isWatched, warnFirst, YES } from "../client/warn-first.ts";
 import { joinCommandOf } from "../members/member-commands.ts";
+import { describeTime } from "./describe-target.ts";
 import { readKeyFile } from "./key-file.ts";
 import { parseTimeline } from "./restore-commands.ts";
 
@@ -56,11 +58,19 @@ export function fromBackupCommand(ports: CliPorts) {
       "--ignore-address <host:port...>",
       "ignore this address of a former member, because something else now answers there",
     )
+    .option(...YES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill",
     )
     .action(async (options) => {
+      // The end of the archive leaves nothing out, and a drill replaces no cluster.
+      const words =
+        options.to === undefined || options.drill === true
+          ? null
+          : `This recovers the cluster to ${describeTime(ports, options, options.to)}, without anything that was committed later.`;
+      // The question comes first, because reading the key may end standard input.
+      if (words !== null) await askFirst(ports, options, words);
       const keys = [...(await readKeyFile(options.key))];
       const { targets } = await resolveConnection(ports, options);
       if (targets.some(({ kind }) => kind !== "unix"))
@@ -70,15 +80,7 @@ export function fromBackupCommand(ports: CliPorts) {
           "Run this on the new host itself, without an endpoint.",
         );
       const client = await openClient(ports, options);
-      const {
-        backup,
-        to,
-        timeline,
-        restoreCommand,
-        acceptShorter,
-        skipVerify,
-        ignoreAddress: ignoredAddresses,
-      } = options;
+      const { backup, to, timeline, restoreCommand, acceptShorter, skipVerify } = options;
       const body = {
         keys,
         backup,
@@ -88,11 +90,12 @@ export function fromBackupCommand(ports: CliPorts) {
         archiveDirectory: options.archiveDir,
         acceptShorter,
         skipVerify,
-        ignoredAddresses,
+        ignoredAddresses: options.ignoreAddress,
         drill: options.drill,
         confirm: options.confirm,
       };
       await client.post("/v1/recover", { body, takesKey: false });
+      if (words !== null && !isWatched(ports, options)) ports.terminal.err(renderLines([words]));
       const made = await untilMade(ports, client, async (question) => {
         await requireMeant(ports, question);
         // Without the header by which a terminal offers to ask.

@@ -2,13 +2,14 @@
 import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { YES } from "../client/warn-first.ts";
 import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
 import { expireAtOnce, heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
@@ -100,7 +101,7 @@ export function setPolicyCommand(ports: CliPorts) {
       if (options.dryRun === true)
         return printResult(ports, options.output, { notices: tried.notices, expiry }, renderTrial);
       const loss = expiry === null ? "" : describeLoss(expiry);
-      if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
+      if (loss !== "") await askFirst(ports, options, "The retention changes.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
       const former = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);

@@ -2,19 +2,25 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { RestoreDocument } from "../../api/backup/restore-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { isWatched, YES } from "../client/warn-first.ts";
+import { describeTime } from "./describe-target.ts";
 
 const POLL_MS = 500;
 /** Members archive WAL, start PostgreSQL or remove data before they answer. */
 const WRITE_DEADLINE_MS = 200_000;
 const PROGRESS_MS = 5_000;
 const SILENCE_MS_MAX = 60_000;
+const NO_SECOND_QUESTION =
+  "That happens as soon as the backup is recovered. To look at the result first, use --only-recover.";
+const LOSS =
+  "Everything committed after that is lost, in all databases. Every session ends, and writes wait until another member is cloned.";
 
 /** `guacamole restore` */
 export function restoreCommand(ports: CliPorts) {
@@ -33,7 +39,7 @@ function beginCommand(ports: CliPorts) {
   return clientCommand("begin")
     .summary("restore the cluster to a time, WAL position or restore point")
     .description(
-      "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. The standby's previous data is kept until 'guacamole restore forget'.",
+      "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. A terminal asks before the copy begins. The standby's previous data is kept until 'guacamole restore forget'.",
     )
     .option("--to <time>", "recover to this time: '2027-01-31 14:03', UTC unless it names a zone")
     .option("--to-lsn <lsn>", "recover to this WAL position")
@@ -62,15 +68,23 @@ function beginCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member } =
         options;
+      const point =
+        toLsn ?? (toName === undefined ? "the end of the archive" : `the restore point ${toName}`);
+      const target = to === undefined ? point : describeTime(ports, options, to);
+      const words = `This restores the cluster to ${withoutControls(target)}.\n${LOSS}`;
+      const adopts = options.onlyRecover !== true;
+      if (adopts) await askFirst(ports, options, `${words}\n${NO_SECOND_QUESTION}`);
       const begun = await client.post("/v1/restore", {
         body: { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
+      // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
+      if (adopts && !isWatched(ports, options)) ports.terminal.err(`${words}\n`);
       if (from === undefined && begun.backup !== undefined)
         printProgress(ports, `${begun.member} restores ${begun.backup}`);
       const ready = await untilRecovered(ports, client, begun);
       printRecovered(ports, ready);
-      if (options.onlyRecover !== true) await adopt(ports, options, client, ready.member);
+      if (adopts) await adopt(ports, client, ready.member);
       const all = await client.get("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
     });
@@ -95,23 +109,17 @@ function adoptCommand(ports: CliPorts) {
           ports,
           `${member} has no recovered backup. This is about the data in its data directory, if that is unknown or restored`,
         );
-      await adopt(ports, options, client, member);
+      const isWaiting = ready?.phase === "ready" || ready?.phase === "in-place";
+      const to = isWaiting ? /^time (.+)/.exec(ready.target)?.[1] : undefined;
+      const target = to === undefined ? `the data of ${member}` : describeTime(ports, options, to);
+      await askFirst(ports, options, "", `This restores the cluster to ${withoutControls(target)}.\n${LOSS}`);
+      await adopt(ports, client, member);
       const all = await client.get("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
     });
 }
 
-async function adopt(
-  ports: CliPorts,
-  options: Parameters<typeof warnFirst>[1],
-  client: Client,
-  member: string,
-): Promise<void> {
-  await warnFirst(
-    ports,
-    options,
-    "All that was written after that is lost. Every session ends, and writes wait until another member is cloned.",
-  );
+async function adopt(ports: CliPorts, client: Client, member: string): Promise<void> {
   const { reign } = await client.get("/v1/cluster");
   await client.post("/v1/restore/adopt", { body: { member }, deadlineMs: WRITE_DEADLINE_MS });
   await untilWritable(ports, client, member, reign?.epoch);
@@ -153,7 +161,7 @@ function forgetCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole restore forget m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      await warnFirst(
+      await askFirst(
         ports,
         options,
         `This removes the data that ${member} had before the restore, for good.`,

@@ -4,7 +4,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { withoutControls } from "./render-table.ts";
 import type { AskOfEnds } from "./typed-client.ts";
-import { warnFirst } from "./warn-first.ts";
+import { isWatched, warnFirst } from "./warn-first.ts";
 
 /** For a command that can put a role out of the poolers, and has no other use for `--yes`. */
 export const YES_TO_PUTTING_OUT = [
@@ -29,7 +29,7 @@ export function askOfEnds(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
 ): AskOfEnds | undefined {
-  if (options.yes === true || !ports.terminal.isInteractive) return undefined;
+  if (!isWatched(ports, options)) return undefined;
   return async (send, confirm) => {
     try {
       return await send(true);
@@ -53,6 +53,13 @@ export async function askIfMeant(ports: CliPorts, words: string): Promise<boolea
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return true;
   throw new CliError(EXIT.refused, "Nothing was changed.");
 }
+
+/** Like `warnFirst`, for a command that destroys the only copy of some data: a countdown is no consent to that, so a terminal asks. */
+export const askFirst: typeof warnFirst = async (ports, options, what, loss = "") => {
+  await (isWatched(ports, options)
+    ? askIfMeant(ports, `${what}${loss}`)
+    : warnFirst(ports, options, what, loss));
+};
 
 /** The change is made, so the command goes on. */
 function tellUnconfirmed({ terminal }: CliPorts, error: unknown): void {

@@ -4,14 +4,19 @@ import { pause } from "./wait.ts";
 
 const THINK_MS = 5_000;
 
-/** The option of every command that calls `warnFirst`. */
+/** The option of every command that calls `warnFirst` or `askFirst`. */
 export const YES = [
   "--yes",
-  "start immediately: on a terminal you otherwise have five seconds to cancel",
+  "start immediately: on a terminal, skip the question or the five seconds to cancel",
 ] as const;
 
+/** A person can still cancel. */
+export function isWatched({ terminal }: CliPorts, options: { readonly yes?: true | undefined }): boolean {
+  return options.yes !== true && terminal.isInteractive;
+}
+
 /**
- * Announces a destructive or disruptive command on a terminal, and waits so that it can be stopped. Scripts do not
+ * Announces a disruptive command on a terminal, and waits so that it can be stopped. Scripts do not
  * wait.
  *
  * @param what whole sentences.
@@ -25,7 +30,7 @@ export async function warnFirst(
   loss = "",
 ): Promise<void> {
   const { terminal } = ports;
-  if (options.yes === true || !terminal.isInteractive) {
+  if (!isWatched(ports, options)) {
     if (loss !== "") terminal.err(`${loss.trim()}\n`);
     return;
   }

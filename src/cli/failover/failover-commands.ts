@@ -1,12 +1,15 @@
 import { Command } from "@commander-js/extra-typings";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { isWatched, warnFirst, YES } from "../client/warn-first.ts";
 import { renderExplanation, renderLossOffer } from "./render-explanation.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
 import { oneName } from "./switchover-commands.ts";
+import { readPrice } from "./tell-price.ts";
 
 /** `guacamole history` */
 export function historyCommand(ports: CliPorts) {
@@ -100,12 +103,18 @@ function zoneOf(part: string): string {
   return part.slice("zone=".length);
 }
 
+const REPLACES = "This replaces the primary. Its sessions end, and writes wait for the new primary.";
+/** The member answers this from its memory. */
+const STATUS_DEADLINE_MS = 1_000;
+/** A primary that has just begun to hang still counts as writable, and its failover must not wait for it. */
+const IMPACT_DEADLINE_MS = 1_500;
+
 /** `guacamole failover` */
 export function failoverCommand(ports: CliPorts) {
   return clientCommand("failover")
     .summary("manual failover: replace a failed primary")
     .description(
-      "Replaces a failed primary. For a healthy primary, use 'guacamole switchover'. No acknowledged commit is lost. If a failover without data loss is impossible, --accept-loss shows which commits would be lost, and continues without them.",
+      "Replaces a failed primary. For a healthy primary, use 'guacamole switchover': if the primary accepts writes, this command shows the impact, and a terminal asks. No acknowledged commit is lost. If a failover without data loss is impossible, --accept-loss shows which commits would be lost, and continues without them.",
     )
     .argument("[member]", "the member to prefer, the same as --to")
     .option("--to <member>", "prefer this member, if it has every acknowledged commit")
@@ -124,17 +133,16 @@ export function failoverCommand(ports: CliPorts) {
       const { acceptLoss } = options;
       // A person who typed a member's name needs no extra question.
       const token = acceptLoss === true ? await confirmedLoss(ports, client) : acceptLoss;
-      if (acceptLoss !== true)
-        await warnFirst(
-          ports,
-          options,
-          "This replaces the primary. Its sessions end, and writes wait for the new primary.",
-        );
+      const impact = acceptLoss === undefined ? await impactOnWritable(client, to) : null;
+      if (impact !== null) await askFirst(ports, options, impact.trimEnd());
+      else if (acceptLoss !== true) await warnFirst(ports, options, REPLACES);
       const answer = await client
         .post("/v1/failover", { body: { to, acceptLoss: token } })
         .catch((error: unknown) => {
           throw withOffer(error);
         });
+      // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
+      if (impact !== null && !isWatched(ports, options)) ports.terminal.err(impact);
       printResult(
         ports,
         options.output,
@@ -143,6 +151,23 @@ export function failoverCommand(ports: CliPorts) {
           "The primary is being replaced. 'guacamole status --watch' shows the new one; 'guacamole history' shows the details.\n",
       );
     });
+}
+
+/** The impact of replacing a primary that works. Null: it is not known to accept writes, so no server is asked. */
+async function impactOnWritable(client: Client, to: string | undefined): Promise<string | null> {
+  const cluster = await client.get("/v1/cluster", { deadlineMs: STATUS_DEADLINE_MS }).catch((error) => {
+    // The failover's own request has more patience, and reports what is wrong.
+    if (error instanceof CliError) return null;
+    throw error;
+  });
+  if (cluster?.isWritable !== true) return null;
+  const price = await readPrice(client, { members: to }, IMPACT_DEADLINE_MS);
+  return renderLines([
+    `The primary ${cluster.reign?.primary} accepts writes. ${REPLACES}`,
+    // The other sentences are about a switchover's downtime and its pause of the poolers.
+    ...("losses" in price ? [...(price.risks ?? []), ...price.losses] : price.sentences),
+    "For a planned change, with a clean shutdown, use 'guacamole switchover'.",
+  ]);
 }
 
 /** Adds the loss that a person could accept to the refusal's text. */

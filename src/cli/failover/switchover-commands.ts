@@ -7,8 +7,9 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
+import { YES } from "../client/warn-first.ts";
 import { renderScheduled } from "../status/render-status.ts";
-import { DRY_RUN, renderPrice, sendPriced, YES_TO_PRICE } from "./tell-price.ts";
+import { DRY_RUN, renderPrice, sendPriced } from "./tell-price.ts";
 
 /** A hook on the primary's host may take its time before the switchover starts. */
 const HOOKED_DEADLINE_MS = 40_000;
@@ -34,7 +35,7 @@ export function switchoverCommand(ports: CliPorts) {
     .option("--cancel", "cancel the scheduled switchover");
   return withWait(command, "it has finished (not with --at)")
     .option(...DRY_RUN)
-    .option(...YES_TO_PRICE)
+    .option(...YES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole switchover m2 --dry-run\n  guacamole switchover m2\n  guacamole switchover --preferred-zone\n  guacamole switchover --to m2 --at 2027-01-31T03:00:00+01:00\n  guacamole switchover --cancel",

@@ -8,16 +8,11 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { warnFirst } from "../client/warn-first.ts";
+import { isWatched, warnFirst } from "../client/warn-first.ts";
 
 export const DRY_RUN = [
   "--dry-run",
   "only run the checks and show the impact (price); change nothing",
-] as const;
-
-export const YES_TO_PRICE = [
-  "--yes",
-  "start immediately: a terminal otherwise asks before rows or slots are lost, or gives you five seconds to cancel",
 ] as const;
 
 type Asked = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
@@ -33,9 +28,10 @@ export function renderPrice({ sentences }: Pick<PriceDocument, "sentences">): st
 export async function readPrice(
   client: Client,
   query: Asked,
+  deadlineMs = LOOK_DEADLINE_MS,
 ): Promise<PriceDocument | Pick<PriceDocument, "isLoss" | "sentences">> {
   try {
-    return await client.get("/v1/price", { query, deadlineMs: LOOK_DEADLINE_MS });
+    return await client.get("/v1/price", { query, deadlineMs });
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     // The change would be refused in the same words.
@@ -45,11 +41,6 @@ export async function readPrice(
       sentences: ["It is not known which rows, sessions and slots this costs: no member has told."],
     };
   }
-}
-
-/** A person can still cancel. */
-export function isWatched({ terminal }: CliPorts, options: { readonly yes?: true | undefined }): boolean {
-  return options.yes !== true && terminal.isInteractive;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { MajorDocument } from "../../api/major/upgrade-documents.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -160,7 +161,7 @@ function rollbackCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
       if (acceptLoss === true)
-        await warnFirst(ports, options, "This destroys every commit since the upgrade.");
+        await askFirst(ports, options, "This destroys every commit since the upgrade.");
       const begun = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
       await finishOperation(ports, client, begun, options);
     });

@@ -5,7 +5,8 @@ import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
 import { pause, waitUntil, withWait } from "../client/wait.ts";
-import { DRY_RUN, sendPriced, YES_TO_PRICE } from "../failover/tell-price.ts";
+import { YES } from "../client/warn-first.ts";
+import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
 import { renderMemberList } from "./render-members.ts";
 
 const strategyOption = () =>
@@ -34,7 +35,7 @@ export function restartCommand(ports: CliPorts) {
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES_TO_PRICE)
+    .option(...YES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole restart --pending-only\n  guacamole restart m2 m3\n  guacamole config set max_connections=300 --restart",
@@ -97,7 +98,7 @@ export function memberRestartCommand(ports: CliPorts) {
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES_TO_PRICE)
+    .option(...YES)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole member restart m2\n  guacamole member restart m1 --if-role primary",

@@ -3,7 +3,8 @@ import { clientCommand, openClient, type WaitOptions } from "../client/client-co
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withWait } from "../client/wait.ts";
-import { DRY_RUN, sendPriced, YES_TO_PRICE } from "../failover/tell-price.ts";
+import { YES } from "../client/warn-first.ts";
+import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
 import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
@@ -22,7 +23,7 @@ export function memberStopCommand(ports: CliPorts) {
     .addOption(roleOption());
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES_TO_PRICE)
+    .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
     .action((name, options) => stop(ports, name, options));
 }
@@ -62,7 +63,7 @@ function onCommand(ports: CliPorts) {
     .addOption(roleOption());
   return withWait(command)
     .option(...DRY_RUN)
-    .option(...YES_TO_PRICE)
+    .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
     .action((name, options) => stop(ports, name, options, true));
 }

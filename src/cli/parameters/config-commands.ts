@@ -17,15 +17,8 @@ import { renderLines } from "../client/render-table.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { pause } from "../client/wait.ts";
-import { YES } from "../client/warn-first.ts";
-import {
-  DRY_RUN,
-  isWatched,
-  readPrice,
-  renderPrice,
-  requireDryRuns,
-  tellPrice,
-} from "../failover/tell-price.ts";
+import { isWatched, YES } from "../client/warn-first.ts";
+import { DRY_RUN, readPrice, renderPrice, requireDryRuns, tellPrice } from "../failover/tell-price.ts";
 import { untilPending } from "../members/restart-commands.ts";
 import { editCommand } from "../spec/edit-command.ts";
 import { renderApplied, renderHistory } from "../spec/render-spec.ts";

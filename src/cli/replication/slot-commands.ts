@@ -2,13 +2,14 @@ import { Command } from "@commander-js/extra-typings";
 import type { ConsumerDocument } from "../../api/replication/logical-documents.ts";
 import type { SlotsDocument } from "../../api/replication/slot-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
-import { warnFirst, YES } from "../client/warn-first.ts";
+import { YES } from "../client/warn-first.ts";
 
 const PATH = "/v1/replication/slots";
 const CONSUMERS = "/v1/replication/consumers";
@@ -88,7 +89,7 @@ function removeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      await warnFirst(
+      await askFirst(
         ports,
         options,
         `This drops the slot ${name}: its consumer loses the changes that it has not read.`,

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PromotionDocument, SiteDocument } from "../../api/site/site-documents.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
@@ -139,11 +140,7 @@ function setCommand(ports: CliPorts) {
         );
       const source = conninfo === undefined ? undefined : await readSource(conninfo, options);
       if (anew === true)
-        await warnFirst(
-          ports,
-          options,
-          "This replaces the data of every member by a new copy of the source.",
-        );
+        await askFirst(ports, options, "This replaces the data of every member by a new copy of the source.");
       await askAndPrint(
         ports,
         options,

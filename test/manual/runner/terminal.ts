@@ -10,7 +10,7 @@ import { wording } from "../../support/wording/wording.ts";
 export interface Typing {
   /** Root, if it does not say. */
   readonly user?: string;
-  /** What is typed when the output ends with one of these questions. Nobody waits for a countdown. */
+  /** What is typed when the output ends with one of these questions. Nobody waits for a countdown, and a recipe's loss of data is meant. */
   readonly answers?: Readonly<Record<string, string>>;
   /** For this command and those after it, as with `export`. */
   readonly environment?: Readonly<Record<string, string>>;
@@ -22,7 +22,7 @@ export interface Typed {
   readonly output: string;
 }
 
-const ANSWERS = { [wording("or-ctrl-c-to-cancel")]: "" };
+const ANSWERS = { [wording("or-ctrl-c-to-cancel")]: "", [wording("is-that-meant-y-n")]: "y" };
 let count = 0;
 
 /** The answers to `guacamole role password`. */

@@ -36,7 +36,6 @@ describe("on a terminal", () => {
     [["restart", "m2", "m3"], wording("on-one-after-another", "m2, m3")],
     [["config", "set", "work_mem=1MB", "--restart"], wording("does-rolling-restart")],
     [["switchover", "m2"], wording("makes-primary", "m2")],
-    [["failover", "m2"], wording("replaces-primary")],
     [["hba", "set", "--none"], wording("removes-all-rules")],
     [["upgrade", "finish"], wording("downgrade-is-impossible-afterwards")],
   ];
@@ -85,6 +84,22 @@ describe("on a terminal", () => {
       await rm(directory, { recursive: true, force: true });
     }
   });
+});
+
+test.each([
+  "restore forget m2",
+  "restore adopt m2",
+  "restore begin --latest",
+  "recover from-backup --key none --to 1970-01-01T00:00Z",
+  "postgres rollback --accept-loss",
+  "site set --anew",
+  "slot remove warehouse",
+])("'%s' destroys data, so a terminal asks, and silence is no consent", async (line) => {
+  const questions: string[] = [];
+  const readLine = async (question: string) => (questions.push(question) > 0 ? "" : null);
+  const { code } = await member.guacamole(line.split(" "), { ...onTerminal, readLine });
+  expect(questions).toEqual([expect.stringContaining(wording("is-that-meant-y-n"))]);
+  expect([code, member.fake.commands]).toEqual([3, []]);
 });
 
 test("without a terminal nothing waits, and nothing is said", async () => {

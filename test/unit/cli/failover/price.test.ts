@@ -45,11 +45,15 @@ const price = async (query: string) =>
   read<PriceDocument>(await request(member.fake, "GET", `/v1/price?${query}`));
 
 /** @returns the questions that a terminal asked. */
-async function onTerminal(argv: readonly string[], answer: string): Promise<readonly string[]> {
+async function onTerminal(
+  argv: readonly string[],
+  answer: string,
+  wait = ["--no-wait"],
+): Promise<readonly string[]> {
   const questions: string[] = [];
   const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err() {} };
   const readLine = async (question: string) => (questions.push(question) > 0 ? answer : null);
-  await member.guacamole([...argv, "--no-wait"], { terminal, readLine });
+  await member.guacamole([...argv, ...wait], { terminal, readLine });
   return questions;
 }
 
@@ -99,6 +103,32 @@ test("a terminal asks only before a loss, and any answer but yes changes nothing
   member.fake.hosts["unlogged-tables"] = () => ok({ ...CARTS, filled: 0 });
   expect(await onTerminal(["switchover", "m2"], "")).toEqual([]);
   expect(member.fake.commands).toHaveLength(1);
+});
+
+test("a failover of a primary that accepts writes asks on a terminal, with the impact", async () => {
+  const [question] = await onTerminal(["failover"], "", []);
+  expect(question).toContain(EMPTIES);
+  expect(question).toContain(wording("replaces-primary"));
+  expect(question).toContain("guacamole switchover");
+  expect(member.fake.commands).toEqual([]);
+  await onTerminal(["failover"], "y", []);
+  expect(member.fake.commands).toMatchObject([{ change: { kind: "fence" } }]);
+});
+
+test("a script gets the impact of such a failover, and of a refused one only the problem", async () => {
+  const refused = await member.guacamole(["failover", "m9", "--output", "json"]);
+  expect(JSON.parse(refused.err)).toMatchObject({ code: "member-unknown" });
+  const { code, err } = await member.guacamole(["failover"]);
+  expect([code, err]).toEqual([0, expect.stringContaining(EMPTIES)]);
+  expect(member.fake.commands).toMatchObject([{ change: { kind: "fence" } }]);
+});
+
+test("a failover of a primary that is down asks neither a person nor a server", async () => {
+  let looks = 0;
+  member.fake.hosts["unlogged-tables"] = () => ok({ ...CARTS, count: ++looks });
+  report({ postgres: { kind: "absent" } });
+  expect(await onTerminal(["failover"], "", [])).toEqual([]);
+  expect([looks, member.fake.commands]).toMatchObject([0, [{ change: { kind: "fence" } }]]);
 });
 
 test("a dry run is refused like the change, runs no hook, and reaches no member that would ignore it", async () => {
