@@ -170,7 +170,7 @@ describeLife(
           await life.cluster.killEverything(former);
           await headline(page, wording("writes-are-not-accepted"));
           const verdict = page.locator(".verdict");
-          await verdict.getByText(/since \d\d:\d\d:\d\d/i).waitFor();
+          await verdict.getByText(/since \d{4}-\d\d-\d\d \d\d:\d\d:\d\d [+-]\d\d:\d\d/i).waitFor();
           await verdict.locator("code", { hasText: "guacamole resume" }).waitFor();
           expect(await page.locator(".attention bdi").textContent()).toBe(MARKUP);
           expect(await page.locator("main img, main b").count()).toBe(0);
