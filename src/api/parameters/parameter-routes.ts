@@ -63,8 +63,9 @@ export const parameterRoutes = [
       const present = state.spec.postgres;
       const postgres = postgresWithoutDefaults(after, body.drift ?? present?.drift);
       const [configured, kept] = [namesOf(present?.parameters ?? {}), namesOf(after)];
+      // An owned name is no slip: a value that guacamole sets anyway counts as a removal, and has its own notice.
       const unset = namesOf(requested)
-        .filter((name) => !configured.includes(name) && !kept.includes(name))
+        .filter((name) => !configured.includes(name) && !kept.includes(name) && ownerOf(name) === null)
         .map((name) => `${name} is not configured, so it is not removed.${didYouMean(name, configured)}`);
       const result = [...unset, ...notices];
       if (hashJson(postgres) === hashJson(postgresWithoutDefaults(present?.parameters, present?.drift)))
