@@ -1,13 +1,24 @@
-/** Programs of another Debian than this one: each lies in `.tools` with its libraries, behind a script. */
+/** Programs of another Debian than this one, unpacked into `.tools` with their libraries. Nothing is installed on the machine. */
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { ROOT } from "../source-tree.ts";
 
-/** Runs in an empty directory, with the suite, the package and its program. One that starts itself again does so through the script. */
-const RECIPE = `
-mmdebstrap --variant=extract --include="$2" "$1" root
-loader=$(find root -type f -name 'ld-linux*' | head -n 1)
-libraries=$(find root -type d -path '*/lib/*-linux-gnu' | paste -s -d :)
+/**
+ * Unpacks packages and all that they depend on into `root`. Its arguments are those of mmdebstrap. The lists of unstable expire within a week, so the
+ * machine's own setting decides whether those of a mirror that lags are accepted.
+ */
+const UNPACK = `
+unpack() {
+  apt-config dump Acquire::Check-Valid-Until > apt.conf
+  mmdebstrap --variant=extract --aptopt=./apt.conf "$@"
+  rm apt.conf
+  loader=$(find root -type f -name 'ld-linux*' | head -n 1)
+  libraries=$(find root -type d -path '*/lib/*-linux-gnu' | paste -s -d :)
+}`;
+
+/** Takes the suite, the package and its program. A program that starts itself again does so through the script. */
+const BEHIND_A_SCRIPT = `
+unpack --include="$2" "$1" root
 mkdir lib
 cp "root$3" lib/
 cp "$loader" lib/loader
@@ -22,17 +33,52 @@ END
 chmod -R a+rX . && chmod 755 "$2"
 `;
 
-/** Does nothing where it cannot be done. @param path in the package of the same name. @throws {Error} with what mmdebstrap says. */
+/** Takes the package, the directory of its programs, and where the result will lie. Only what is built from the package's source may come from experimental. */
+const AS_A_TREE = `
+printf 'Package: src:%s\\nPin: release a=experimental\\nPin-Priority: 500\\n' "$1" > preferences
+mirror=http://deb.debian.org/debian
+unpack --include="$1,patchelf" --setup-hook='copy-in preferences /etc/apt' unstable root "deb $mirror unstable main" "deb $mirror experimental main"
+for program in "root$2"/*; do
+  "$loader" --library-path "$libraries" root/usr/bin/patchelf --set-interpreter "$3/\${loader#root/}" \\
+    --force-rpath --set-rpath "$3/$(dirname "\${loader#root/}")" "$program"
+done
+mv root/usr . && rm -rf root preferences
+chmod -R a+rX .
+`;
+
+/**
+ * Makes `.tools/<program>-<suite>/<program>`, a script that runs it with its own libraries. The directory can be copied as a whole. Does nothing
+ * where it cannot be done.
+ *
+ * @param suite such as `trixie` or `unstable`.
+ * @param path in the package of the same name.
+ * @throws {Error} with what mmdebstrap says.
+ */
 export function fetchDebianProgram(suite: string, path: string): void {
   const name = basename(path);
-  const directory = join(ROOT, ".tools", `${name}-${suite}`);
+  make(join(ROOT, ".tools", `${name}-${suite}`), BEHIND_A_SCRIPT, [suite, name, path]);
+}
+
+/**
+ * Makes `<directory>/usr` with a package of unstable, or else of experimental, whose programs start each other or load modules. They are real executables
+ * that name their libraries by the full path, so the directory cannot be moved. Does nothing where it cannot be done.
+ *
+ * @param programs their directory in the package.
+ * @throws {Error} with what mmdebstrap says.
+ */
+export function fetchDebianTree(directory: string, name: string, programs: string): void {
+  make(directory, AS_A_TREE, [name, programs, directory]);
+}
+
+/** Runs the recipe in an empty directory, which gets its name only when it is complete. */
+function make(directory: string, recipe: string, args: readonly string[]): void {
   if (existsSync(directory) || process.getuid?.() !== 0 || Bun.which("mmdebstrap") === null) return;
-  const unfinished = `${directory}.${process.pid}`;
+  const unfinished = join(dirname(directory), `unfinished-${basename(directory)}.${process.pid}`);
   mkdirSync(unfinished, { recursive: true });
   try {
-    const command = ["sh", "-euc", RECIPE, "sh", suite, name, path];
+    const command = ["sh", "-euc", UNPACK + recipe, "sh", ...args];
     const done = Bun.spawnSync(command, { cwd: unfinished, stdin: "ignore" });
-    if (!done.success) throw new Error(`no ${name} of ${suite}: ${done.stderr.toString().slice(-2000)}`);
+    if (!done.success) throw new Error(`no ${basename(directory)}: ${done.stderr.toString().slice(-2000)}`);
     // Another run may have been faster.
     if (!existsSync(directory)) renameSync(unfinished, directory);
   } finally {
