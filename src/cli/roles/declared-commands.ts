@@ -2,6 +2,7 @@
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
 import { checkNames, type Named } from "../client/check-names.ts";
 import {
@@ -119,7 +120,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const existed = await checkNames(ports, client, options, ["tell", noun, name]);
-      await warnFirst(ports, options, kind.dropWarning(name));
+      await (noun === "database" ? askFirst : warnFirst)(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
       const read = () => kind.read(client, name);
       const shown = options.wait ? await awaitDeclared(ports, noun, read) : await read();

@@ -1,6 +1,7 @@
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -33,7 +34,8 @@ export async function warnOfLosses(
     ...(dropped.length === 0 ? [] : [`This drops databases with everything in them: ${dropped.join(", ")}.`]),
     ...notices.filter(isModeNotice),
   ];
-  if (losses.length > 0) await warnFirst(ports, options, renderLines(losses).trimEnd());
+  if (losses.length > 0)
+    await (dropped.length > 0 ? askFirst : warnFirst)(ports, options, renderLines(losses).trimEnd());
 }
 
 /** `guacamole spec edit`, or for a single section `guacamole config edit`. */

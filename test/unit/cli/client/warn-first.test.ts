@@ -27,7 +27,6 @@ const generation = () => member.fake.state?.generation ?? 0;
 
 describe("on a terminal", () => {
   const cases: readonly [readonly string[], string][] = [
-    [["database", "drop", "sales"], wording("drops-database-with-everything", "sales")],
     [["role", "drop", "app"], wording("drops-role", "app")],
     [["member", "reinit", "m2"], wording("replaces-its-data-with-new")],
     [["member", "remove", "m2"], wording("removes-from-cluster", "m2")],
@@ -76,8 +75,8 @@ describe("on a terminal", () => {
     try {
       await writeFile(file, "declared: {databases: {sales: {state: absent}, orders: {}}}\n");
       const before = generation();
-      member.onSleep = () => member.interrupt.abort();
-      expect((await member.guacamole(["apply", "-f", file], onTerminal)).code).toBe(3);
+      const readLine = async (question: string) => keep(question) ?? "";
+      expect((await member.guacamole(["apply", "-f", file], { ...onTerminal, readLine })).code).toBe(3);
       expect(said).toContain(`${wording("this-drops-databases-with-everything", "sales")}\n`);
       expect(generation()).toBe(before);
     } finally {
@@ -87,6 +86,7 @@ describe("on a terminal", () => {
 });
 
 test.each([
+  "database drop sales",
   "restore forget m2",
   "restore adopt m2",
   "restore begin --latest",
