@@ -107,6 +107,12 @@ export class LoginFallbacks {
     this.#allRefused = null;
   }
 
+  /** The database `postgres` is about to be dropped, and a login there would wait for the end of that. */
+  avoidFirst(): void {
+    this.#current ||= 1;
+    this.#triedFirstAtMs = this.#clock.nowMs();
+  }
+
   /** Whether there is a better login by now than this one. */
   isBetterThan(login: Login): boolean {
     return this.#allRefused === null && this.#current < LOGINS.indexOf(login);

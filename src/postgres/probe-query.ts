@@ -12,6 +12,14 @@ const UNGUARDED_MAX = 10;
 const IS_HELD_UP = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
+/** A condition on a row of `pg_stat_activity`. It spares the member a reading of all locks while nobody drops a database. */
+export const IS_DROPPING_DATABASE = "state = 'active' AND query ~* '^[[:space:]]*drop[[:space:]]+database'";
+
+/** Ends the member's other idle sessions in this session's database. They have no `state`, since they switch `track_activities` off. */
+export const LEAVE_DATABASE_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+  WHERE datname = current_database() AND usename = current_user AND application_name = '${OWN_NAME}' AND wait_event = 'ClientRead'`;
+
 /**
  * All that is asked of a server, in one statement and one round trip. Functions that fail in the other role stand behind
  * a CASE on `pg_is_in_recovery()`.
@@ -102,6 +110,10 @@ const lookQuery = (walNames: string): string => `
     (SELECT max(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}')) AS pause_done,
     extract(epoch FROM pg_postmaster_start_time())::float8 AS started_at,
     current_setting('data_checksums') = 'off' AS lacks_checksums,
+    CASE WHEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_DROPPING_DATABASE}) THEN EXISTS (
+      SELECT FROM pg_locks JOIN pg_database ON classid = pg_database.tableoid AND objid = pg_database.oid
+      WHERE datname = current_database() AND mode = 'AccessExclusiveLock'
+    ) END AS blocks_drop,
     current_setting('synchronous_standby_names') AS synchronous_standby_names,
     CASE WHEN NOT is_standby THEN (
       SELECT json_agg(json_build_object(
@@ -307,6 +319,8 @@ export interface ProbeRow {
   /** In seconds since 1970. */
   readonly started_at: number;
   readonly lacks_checksums: boolean;
+  /** A `DROP DATABASE` waits until this session has left its database. */
+  readonly blocks_drop?: boolean | null;
   readonly synchronous_standby_names: string;
   readonly standbys: readonly StandbyRow[] | null;
   readonly waiting_commits: readonly string[] | null;

@@ -45,6 +45,7 @@ import {
   type CheckRow,
   END_CLIENTS_QUERY,
   endSessionsQuery,
+  LEAVE_DATABASE_QUERY,
   PROVISION_STATEMENTS,
   type Sessions,
 } from "./probe-query.ts";
@@ -176,6 +177,7 @@ export class Probe {
     if (this.#waiting !== null && this.#looking === null) return this.#lookLockedOut(untilMs);
     try {
       const seen = await this.#lookOnce(untilMs, isAtRest);
+      if (this.#looking?.last?.blocks_drop === true) await this.#leaveDatabase(this.#looking, untilMs);
       const doubtedLsn = this.#doubtedLsn;
       return seen.kind === "primary" && doubtedLsn !== null ? { ...seen, doubtedLsn } : seen;
     } catch (error) {
@@ -199,6 +201,14 @@ export class Probe {
       this.#dropLooking();
       return describeFailure(error, deadlineMs);
     }
+  }
+
+  /** A script of `pg_dumpall --clean` drops the database `postgres`, and PostgreSQL gives its sessions five seconds to leave. */
+  async #leaveDatabase({ sql }: LookingSession, untilMs: number): Promise<void> {
+    this.#logins.avoidFirst();
+    await this.#checking.drop();
+    await this.#within(untilMs, sql.unsafe(LEAVE_DATABASE_QUERY));
+    this.#dropLooking();
   }
 
   /** A lock keeps the member from looking by SQL. A standby's files tell more than a replication connection does. */

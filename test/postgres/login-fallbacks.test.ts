@@ -1,5 +1,6 @@
 /** Whatever people do to roles, databases, settings and triggers, a member gets into its own PostgreSQL, and says what is wrong. */
 import { beforeAll, expect, test } from "bun:test";
+import { openAsSuperuser, openSession } from "../../src/postgres/own-session.ts";
 import { Probe } from "../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
@@ -113,6 +114,38 @@ describePrimary((primary) => {
     primary.server.sql("CREATE ROLE rescuer SUPERUSER LOGIN PASSWORD 'pass'");
     primary.server.sql("CREATE DATABASE rescue");
   });
+
+  test.each([false, true])(
+    "a member leaves the database postgres to a DROP DATABASE (at rest: %p)",
+    async (isAtRest) => {
+      const { socketDirectory, port, probe } = primary.server;
+      const look = () => probe.look(WAIT_MS_MAX, undefined, isAtRest);
+      await probe.check({ isPrimary: true, withParameters: true }, WAIT_MS_MAX);
+      await probe.provision(WAIT_MS_MAX);
+      for (let turn = 0; turn < 3; turn++) await look();
+      const idle = openAsSuperuser(
+        { socketDirectory, port },
+        { database: "postgres", major },
+        { idleTimeout: 0 },
+      );
+      const sql = openSession(
+        { socketDirectory, port, user: "postgres", database: "rescue" },
+        { idleTimeout: 5 },
+      );
+      try {
+        await idle.unsafe("SELECT");
+        let isOver = false;
+        const drop = sql.unsafe("DROP DATABASE postgres").finally(() => (isOver = true));
+        while (!isOver) expect(await look()).toMatchObject({ kind: "primary" });
+        await drop;
+        expect(await look()).toMatchObject({ kind: "primary" });
+        await sql.unsafe("CREATE DATABASE postgres");
+        await probe.provision(WAIT_MS_MAX);
+      } finally {
+        await Promise.all([sql.end(), idle.end()]);
+      }
+    },
+  );
 
   for (const { what, since = 0, until = 99, done, undone, why } of CHANGES) {
     if (major < since || major > until) continue;

@@ -6,7 +6,7 @@ import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import type { ProbedServer, Signs } from "../../cluster/probed-server.ts";
 import { STALE } from "../login-fallbacks.ts";
-import type { ProbeRow } from "../probe-query.ts";
+import { IS_DROPPING_DATABASE, type ProbeRow } from "../probe-query.ts";
 import { parseProbeRow } from "../probe-row.ts";
 import { byDeadline, type LookingSession, lookBy, PREPARED } from "../probe-session.ts";
 import { PostmasterSleep } from "./postmaster-sleep.ts";
@@ -34,7 +34,7 @@ const GLANCE_QUERY = `
     current_setting('archive_mode') <> 'off' AS archives
   FROM pg_stat_get_wal_receiver() AS receiver,
     (SELECT count(*) FILTER (WHERE backend_type = 'client backend') AS clients, bool_or(wait_event_type = 'LWLock') AS is_latched,
-        string_agg(concat(pid, wait_event), ' ') FILTER (WHERE backend_type = 'startup' OR wait_event = 'SyncRep') AS waits
+        string_agg(concat(pid, wait_event), ' ') FILTER (WHERE backend_type = 'startup' OR wait_event = 'SyncRep' OR ${IS_DROPPING_DATABASE}) AS waits
       FROM pg_stat_get_activity(NULL)) AS activity,
     (SELECT string_agg(concat_ws(' ', pid, state, flush_lsn, replay_lsn, sync_state), ' ') AS senders,
         json_object_agg(pid, reply_time::text) AS replies
