@@ -1,3 +1,4 @@
+import { isIP } from "node:net";
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../../base/ids.ts";
 import { nearest } from "../../base/nearest.ts";
@@ -356,11 +357,14 @@ class Reader {
     return parsed;
   }
 
-  endpoint(section: string, fallback: string, firstAddress: string | null): Endpoint {
+  endpoint(section: string, defaultPort: number, firstAddress: string | null): Endpoint {
     const listenKey = `${section}.listen`;
     const advertiseKey = `${section}.advertise`;
-    const said = this.text(listenKey) ?? fallback;
+    const given = this.text(advertiseKey);
     // PostgreSQL opens "::" for IPv6 alone, so both kinds need its own word.
+    const both = section === "postgres" ? "*" : "[::]";
+    const said =
+      this.text(listenKey) ?? `${needsIpv6(given, firstAddress) ? both : "0.0.0.0"}:${defaultPort}`;
     const isEvery = section === "postgres" && said.startsWith("*:");
     const parsed = parseHostPort(isEvery ? said.replace("*", "0.0.0.0") : said);
     const listen = isEvery && parsed !== null ? { ...parsed, host: "*" } : parsed;
@@ -368,7 +372,6 @@ class Reader {
       this.fail(listenKey, noHostPort(said, "0.0.0.0:8008 or [::]:8008"));
       return { listen: { host: "127.0.0.1", port: 1 }, advertise: "" };
     }
-    const given = this.text(advertiseKey);
     if (given !== null) {
       const advertised = parseHostPort(given);
       if (advertised === null) this.fail(advertiseKey, noHostPort(given, "10.0.0.1:8008"));
@@ -386,6 +389,12 @@ class Reader {
     }
     return { listen, advertise: formatHostPort({ host: firstAddress, port: listen.port }), isGuessed: true };
   }
+}
+
+/** A host name is not resolved for this, since the file must be readable without DNS. The host's own address stands in for it. */
+function needsIpv6(advertise: string | null, firstAddress: string | null): boolean {
+  const host = parseHostPort(advertise ?? "")?.host ?? "";
+  return isIP(isIP(host) === 0 ? (firstAddress ?? "") : host) === 6;
 }
 
 /** A folder may be called so, and then it is another one than the one that is meant. */
@@ -408,8 +417,8 @@ function build(
   warnings: readonly string[],
 ): MemberConfig {
   const dataDir = reader.path("data-dir", DEFAULT_DATA_DIR);
-  const api = reader.endpoint("api", "0.0.0.0:8008", facts.firstAddress);
-  const peer = reader.endpoint("peer", "0.0.0.0:8009", facts.firstAddress);
+  const api = reader.endpoint("api", 8008, facts.firstAddress);
+  const peer = reader.endpoint("peer", 8009, facts.firstAddress);
   const isWitness = reader.flag("tags.witness", false);
   const postgres = isWitness ? null : buildPostgres(reader, facts, dataDir);
   const certificateListen = reader.hostPort("api.certificate-listen", "0.0.0.0:8010");
@@ -563,7 +572,7 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
     reader.fail("postgres.user", "is not the name of a system user");
   if (user === "root") reader.fail("postgres.user", "cannot be root: PostgreSQL refuses to run as root");
   return {
-    ...reader.endpoint("postgres", "0.0.0.0:5432", facts.firstAddress),
+    ...reader.endpoint("postgres", 5432, facts.firstAddress),
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
     backupTool: buildBackupTool(reader),

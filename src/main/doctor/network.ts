@@ -1,4 +1,5 @@
 import { lookup } from "node:dns/promises";
+import { isIPv4, isIPv6 } from "node:net";
 import { BESIDE_PATRONI } from "../../api/server/listen-api.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
@@ -80,19 +81,32 @@ export async function examineAddresses({
   postgres,
 }: MemberConfig): Promise<readonly HostFinding[]> {
   const subject = "addresses";
-  const told = [api, peer, ...(postgres === null ? [] : [postgres])].map(({ advertise }) => advertise);
-  const hosts = [...new Set(told.flatMap((address) => parseHostPort(address)?.host ?? []))];
-  const found = await Promise.all(hosts.map(async (host) => ({ host, address: await addressOf(host) })));
-  const unknown = found.filter(({ address }) => address === null).map(({ host }) => host);
+  const endpoints = [
+    { key: "api", ...api },
+    { key: "peer", ...peer },
+    ...(postgres === null ? [] : [{ key: "postgres", ...postgres }]),
+  ];
+  const hosts = [...new Set(endpoints.flatMap(({ advertise }) => parseHostPort(advertise)?.host ?? []))];
+  const found = await Promise.all(hosts.map(async (host) => ({ host, addresses: await addressesOf(host) })));
+  const unknown = found.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host);
   if (unknown.length > 0) {
     const detail = `${unknown.join(", ")} cannot be resolved on this host, and other hosts are told to connect to it`;
     return [{ subject, state: "wrong", detail, hint: "Correct advertise, or the name's entry in DNS." }];
   }
-  const other = [
-    { key: "api", ...api },
-    { key: "peer", ...peer },
-    ...(postgres === null ? [] : [{ key: "postgres", ...postgres }]),
-  ].flatMap(({ key, listen, advertise }) => {
+  const ipv6Only = found.filter(({ addresses }) => addresses.every(isIPv6)).map(({ host }) => host);
+  const deaf = endpoints
+    .filter(
+      ({ listen, advertise }) =>
+        isIPv4(listen.host) && ipv6Only.includes(parseHostPort(advertise)?.host ?? ""),
+    )
+    .map(({ key }) => `${key}.listen`);
+  if (deaf.length > 0) {
+    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, and only IPv4 is open in ${deaf.join(", ")}`;
+    return [
+      { subject, state: "doubtful", detail, hint: 'Listen on "[::]:PORT", and for PostgreSQL on "*:PORT".' },
+    ];
+  }
+  const other = endpoints.flatMap(({ key, listen, advertise }) => {
     const port = parseHostPort(advertise)?.port;
     return port === undefined || port === listen.port ? [] : [{ key, port, listened: listen.port }];
   });
@@ -103,7 +117,7 @@ export async function examineAddresses({
     const hint = `Right if something forwards that port; else set ${other.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
     return [{ subject, state: "doubtful", detail, hint }];
   }
-  const own = found.filter(({ address }) => isLoopback(address ?? ""));
+  const own = found.filter(({ addresses }) => isLoopback(addresses[0] ?? ""));
   if (own.length > 0) {
     const detail = `other hosts are told to connect to ${own.map(({ host }) => host).join(", ")}, which is a loopback address`;
     return [
@@ -118,12 +132,12 @@ export async function examineAddresses({
   return [{ subject, state: "good", detail: `others connect to ${hosts.join(", ")}`, hint: null }];
 }
 
-async function addressOf(host: string): Promise<string | null> {
+async function addressesOf(host: string): Promise<readonly string[]> {
   try {
-    return (await lookup(host)).address;
+    return (await lookup(host, { all: true })).map(({ address }) => address);
   } catch {
     // For whatever reason: nobody can connect to it.
-    return null;
+    return [];
   }
 }
 

@@ -82,6 +82,19 @@ export class NamespaceNetwork {
     }
   }
 
+  /** Gives a host an IPv6 address, and routes to those of the others. Cuts do not affect IPv6. @returns the address. */
+  addIpv6(index: number): string {
+    const addressOf = (at: number) => `fd00:77::${at + 1}`;
+    const links = [...this.hosts.keys()]
+      .filter((other) => other !== index)
+      .flatMap((other) => [
+        `address add ${addressOf(index)}/128 dev ${linkTo(other)} nodad`,
+        `route add ${addressOf(other)}/128 dev ${linkTo(other)}`,
+      ]);
+    batch(this.hosts[index]?.name ?? "", links);
+    return addressOf(index);
+  }
+
   /** From now on nothing that `from` sends arrives at `to`. The other direction is not touched. */
   cut(from: NamespaceHost, to: NamespaceHost): void {
     this.#setNeighbour(from, to, NOBODY);

@@ -254,6 +254,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "closed-ports",
     "failing-dns",
+    "ipv6",
     "copies-and-cancels",
     "budget",
     "random-rules",

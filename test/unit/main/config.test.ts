@@ -511,3 +511,18 @@ test("paths inside PostgreSQL's data directory are found, and those beside it ar
     "backup.wal-dir",
   ]);
 });
+
+test.each([
+  ["[fd00::1]", "10.0.0.7", true],
+  ["db.example", "fd00::1", true],
+  [null, "fd00::1", true],
+  ["127.0.0.1", "fd00::1", false],
+  ["db.example", "10.0.0.7", false],
+])("with advertise %p on a host at %p, the default of listen takes IPv6: %p", (host, firstAddress, isSo) => {
+  const names = ["API", "PEER", "POSTGRES"].map((section) => `GUACAMOLE_${section}_ADVERTISE`);
+  const env = host === null ? {} : Object.fromEntries(names.map((name) => [name, `${host}:1234`]));
+  const { api, peer, postgres, pooler } = accept(`${MINIMAL}[pooler]\n`, env, { ...FACTS, firstAddress });
+  expect([api, peer, postgres, pooler].map((each) => each?.listen.host)).toEqual(
+    isSo ? ["::", "::", "*", "*"] : Array(4).fill("0.0.0.0"),
+  );
+});

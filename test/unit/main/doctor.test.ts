@@ -171,6 +171,14 @@ describe("doctor on a host", () => {
     expect(told(findings, "watchdog")).toBe(`wrong: ${wording("no-such-device", `${root}/watchdog`)}`);
   });
 
+  test("reports an IPv6 address on which nothing listens", async () => {
+    const findings = await examine({
+      GUACAMOLE_PEER_ADVERTISE: "[fd00::1]:8009",
+      GUACAMOLE_PEER_LISTEN: "0.0.0.0:8009",
+    });
+    expect(told(findings, "addresses")).toMatch(/^doubtful: .*fd00::1.*peer\.listen$/);
+  });
+
   test("reports certificates, hooks and CA files that would not work later", async () => {
     mkdirSync(join(root, "pg"), { mode: 0o777 });
     const [certificate, key] = [join(root, "api.crt"), join(root, "api.key")];
