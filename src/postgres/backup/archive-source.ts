@@ -8,6 +8,7 @@ import { type ControlData, formOf } from "../control-data.ts";
 import type { WalSource } from "../wal/read-ahead.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
+import { requireKnownFormat } from "../wal/wal-format.ts";
 import { fetchFromArchive } from "./fetch-from-archive.ts";
 
 export interface ArchiveReading {
@@ -25,7 +26,7 @@ const FETCHED = "pg_wal/guacamole-ahead";
 /** A search comes back to the files that it has had last. */
 const KEPT_MAX = 6;
 
-/** To `read` a file that `restore_command` does not return is the end of the WAL, as to PostgreSQL. */
+/** To `read` a file that `restore_command` does not return is the end of the WAL, as to PostgreSQL. @throws {UnknownWalFormat} */
 export async function withArchive<T>(
   reading: ArchiveReading,
   read: (source: WalSource) => Promise<T>,
@@ -34,13 +35,11 @@ export async function withArchive<T>(
   const directory = join(dataDirectory, FETCHED);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { mode: 0o700 });
-  let pages: RecoveryPages | null = null;
   try {
     const bring = bringer(reading);
-    pages = new RecoveryPages(bring, await historyOf(reading, bring), formOf(control));
+    await using pages = new RecoveryPages(bring, await historyOf(reading, bring), formOf(control));
     return await read({ pages, major, redoLsn: control.redoLsn });
   } finally {
-    await pages?.close();
     rmSync(directory, { recursive: true, force: true });
   }
 }
@@ -59,7 +58,9 @@ function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bri
       for (const old of kept.splice(0, kept.length - KEPT_MAX)) rmSync(old, { force: true });
     }
     signal.throwIfAborted();
-    return [fetched, own].find((file) => existsSync(file)) ?? null;
+    const found = [fetched, own].find((file) => existsSync(file)) ?? null;
+    if (found !== null) requireKnownFormat(found);
+    return found;
   };
 }
 

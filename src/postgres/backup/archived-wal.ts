@@ -100,15 +100,11 @@ export async function hasAllRecordsOf(
 ): Promise<boolean> {
   const { name, timeline, startLsn } = segment;
   if (isUnwritten(ownDirectory, segment, form)) return true;
-  const pages = new RecoveryPages(ownDirectory, { timeline, ancestors: [] }, form);
-  try {
-    const nextLsn = startLsn + form.segmentBytes;
-    const first = await firstRecordFrom(pages, startLsn);
-    const endLsn = first === null ? null : await readChain(pages, first, ({ end }) => end < nextLsn);
-    if (endLsn === null) return true;
-    const headIn = (each: string) => readHead(join(each, name), Math.min(endLsn, nextLsn) - startLsn);
-    return Bun.deepEquals(await headIn(directory), await headIn(ownDirectory));
-  } finally {
-    await pages.close();
-  }
+  await using pages = new RecoveryPages(ownDirectory, { timeline, ancestors: [] }, form);
+  const nextLsn = startLsn + form.segmentBytes;
+  const first = await firstRecordFrom(pages, startLsn);
+  const endLsn = first === null ? null : await readChain(pages, first, ({ end }) => end < nextLsn);
+  if (endLsn === null) return true;
+  const headIn = (each: string) => readHead(join(each, name), Math.min(endLsn, nextLsn) - startLsn);
+  return Bun.deepEquals(await headIn(directory), await headIn(ownDirectory));
 }

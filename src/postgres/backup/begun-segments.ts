@@ -100,16 +100,12 @@ async function complete(segment: BegunSegment, isStopped: boolean): Promise<bool
 /** How far a timeline's file has whole records, judged from the page at `pageAt` on. The offset lies between that page and the fork. */
 async function endOfRecords(segment: BegunSegment, history: History, pageAt: number): Promise<number> {
   const { walDirectory, form, startLsn, forkLsn } = segment;
-  const pages = new RecoveryPages(walDirectory, history, form);
-  try {
-    const pageLsn = startLsn + pageAt;
-    const first = (await recordBefore(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
-    if (first === null) return pageAt;
-    const endLsn = (await readChain(pages, first, ({ end }) => end < forkLsn)) ?? first;
-    return Math.max(pageLsn, Math.min(endLsn, forkLsn)) - startLsn;
-  } finally {
-    await pages.close();
-  }
+  await using pages = new RecoveryPages(walDirectory, history, form);
+  const pageLsn = startLsn + pageAt;
+  const first = (await recordBefore(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
+  if (first === null) return pageAt;
+  const endLsn = (await readChain(pages, first, ({ end }) => end < forkLsn)) ?? first;
+  return Math.max(pageLsn, Math.min(endLsn, forkLsn)) - startLsn;
 }
 
 const CHUNK_BYTES = 2 ** 20;

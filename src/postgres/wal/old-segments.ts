@@ -9,6 +9,7 @@ import { endianness } from "node:os";
 import { join } from "node:path";
 import { unlessMissingSync } from "../../disk/missing.ts";
 import { type ControlData, formOf } from "../control-data.ts";
+import { requireKnownFormat } from "./wal-format.ts";
 import { backupStart } from "./wal-held.ts";
 import { segmentsIn } from "./wal-pages.ts";
 import type { WalSegment } from "./wal-segments.ts";
@@ -22,7 +23,7 @@ const SUMMARY = /^[0-9A-F]{24}([0-9A-F]{16})\.summary$/;
  * The segments that end before `beforeLsn`, and that no recovery, replication slot or WAL summarizer needs, oldest first. The caller checks that
  * the archive has them.
  *
- * @throws if the state of a slot cannot be read.
+ * @throws if the state of a slot cannot be read, or if the WAL has an unknown format, so that this state may have one too.
  */
 export function oldSegments(
   dataDirectory: string,
@@ -38,9 +39,11 @@ export function oldSegments(
     isSummarizing ? summarizedUntil(walDirectory) : Infinity,
     ...slotPositions(dataDirectory),
   );
-  return segmentsIn(walDirectory, formOf(control))
+  const old = segmentsIn(walDirectory, formOf(control))
     .filter(({ startLsn }) => startLsn + control.walSegmentBytes <= neededLsn)
     .sort((one, other) => one.startLsn - other.startLsn);
+  for (const { name } of old.slice(-1)) requireKnownFormat(join(walDirectory, name));
+  return old;
 }
 
 /** A checkpoint saves every slot before it updates the control file, and a slot that is newer than that begins at or after the redo point. */

@@ -1,5 +1,5 @@
 /**
- * What a WAL record means for transactions, and for objects that are dropped. The layouts are those of PostgreSQL 15 to 18.
+ * What a WAL record means for transactions, and for objects that are dropped. The layouts are those of PostgreSQL 15 to 19 (`wal-format.ts`).
  *
  * @see xlogrecord.h, xact.h, standbydefs.h, heapam_xlog.h, dbcommands_xlog.h and tablespace.h
  */

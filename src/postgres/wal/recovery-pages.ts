@@ -63,6 +63,10 @@ export class RecoveryPages {
     this.#segment = null;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #fileWith(lsn: number): Promise<FileHandle | null> {
     const startLsn = lsn - (lsn % this.form.segmentBytes);
     if (this.#segment?.lsn !== startLsn) {

@@ -19,6 +19,7 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import { touchDataFile } from "../data-files.ts";
 import { IS_LITTLE, RecoveryPages } from "./recovery-pages.ts";
 import { continues } from "./replay-end.ts";
+import { requireKnownFormat } from "./wal-format.ts";
 import { afterPageHeader, CONTINUED_BYTES_AT, RECORD_HEADER_BYTES } from "./wal-records.ts";
 import { hasPageAt, segmentName, type WalForm } from "./wal-segments.ts";
 
@@ -46,6 +47,7 @@ export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn
  *
  * @param mayWrite asked just before the write: whether no WAL receiver runs, which might write the same page.
  * @returns where the empty page was written. Null: no record waits for its rest there.
+ * @throws {UnknownWalFormat}
  */
 export async function endTornRecord(
   walDirectory: string,
@@ -53,18 +55,15 @@ export async function endTornRecord(
   form: WalForm,
   mayWrite: () => boolean,
 ): Promise<Lsn | null> {
-  const pages = new RecoveryPages(walDirectory, { timeline: fork.timeline, ancestors: [] }, form);
-  try {
-    const pageLsn = await missingPageOf(pages, fork.lsn);
-    if (pageLsn === null) return null;
-    const firstPage = await pages.at(fork.lsn - (fork.lsn % form.segmentBytes));
-    if (firstPage === null || !mayWrite()) return null;
-    const page = emptyPage(firstPage, { timeline: fork.timeline, lsn: pageLsn }, form);
-    const path = join(walDirectory, segmentName(fork.timeline, pageLsn, form.segmentBytes));
-    return writeIfUnwritten(path, pageLsn, page, form) ? pageLsn : null;
-  } finally {
-    await pages.close();
-  }
+  await using pages = new RecoveryPages(walDirectory, { timeline: fork.timeline, ancestors: [] }, form);
+  const pageLsn = await missingPageOf(pages, fork.lsn);
+  if (pageLsn === null) return null;
+  const firstPage = await pages.at(fork.lsn - (fork.lsn % form.segmentBytes));
+  if (firstPage === null || !mayWrite()) return null;
+  requireKnownFormat(join(walDirectory, segmentName(fork.timeline, fork.lsn, form.segmentBytes)));
+  const page = emptyPage(firstPage, { timeline: fork.timeline, lsn: pageLsn }, form);
+  const path = join(walDirectory, segmentName(fork.timeline, pageLsn, form.segmentBytes));
+  return writeIfUnwritten(path, pageLsn, page, form) ? pageLsn : null;
 }
 
 /** The fields of `XLogPageHeaderData`. */

@@ -117,7 +117,7 @@ function lastRecordStart(file: number, startLsn: number, form: WalForm): number 
 }
 
 /** After the end of the record that began on an earlier page: beyond this page, if that fills it. */
-export function firstRecordStart(file: number, pageAt: number, form: WalForm): number {
+function firstRecordStart(file: number, pageAt: number, form: WalForm): number {
   const header = Buffer.alloc(PAGE_HEADER_BYTES);
   readSync(file, header, 0, header.length, pageAt);
   const continued =

@@ -23,26 +23,22 @@ export async function walTailAfter(
   const { pageBytes, segmentBytes } = form;
   const timeline = parseWalSegment(basename(file), segmentBytes)?.timeline;
   if (timeline === undefined) return null;
-  const pages = new RecoveryPages(dirname(file), { timeline, ancestors: [] }, form);
-  try {
-    const start = await firstRecordFrom(pages, page.lsn);
-    // Only in a complete page a record is genuine without a link to the one before.
-    if (start === null || start >= page.lsn + pageBytes) return null;
-    // A busy server is not followed for long. A switch of segments skips pages, so these are counted.
-    const begun = new Set<number>();
-    const end = await readChain(pages, start, (record) => begun.add(pageOf(record.start, form)).size <= 3);
-    if (end === null || end % pageBytes === 0) return null;
-    const [lsn, bytes] = [pageOf(end, form), (end % pageBytes) - PADDING_BYTES];
-    const last = lsn > page.lsn ? await pages.at(lsn) : null;
-    if (last === null) return null;
-    const hash = hashOfWal(new Uint8Array(last.buffer, last.byteOffset, bytes));
-    return {
-      tail: { lsn, bytes, hash },
-      file: join(dirname(file), segmentName(timeline, lsn, segmentBytes)),
-    };
-  } finally {
-    await pages.close();
-  }
+  await using pages = new RecoveryPages(dirname(file), { timeline, ancestors: [] }, form);
+  const start = await firstRecordFrom(pages, page.lsn);
+  // Only in a complete page a record is genuine without a link to the one before.
+  if (start === null || start >= page.lsn + pageBytes) return null;
+  // A busy server is not followed for long. A switch of segments skips pages, so these are counted.
+  const begun = new Set<number>();
+  const end = await readChain(pages, start, (record) => begun.add(pageOf(record.start, form)).size <= 3);
+  if (end === null || end % pageBytes === 0) return null;
+  const [lsn, bytes] = [pageOf(end, form), (end % pageBytes) - PADDING_BYTES];
+  const last = lsn > page.lsn ? await pages.at(lsn) : null;
+  if (last === null) return null;
+  const hash = hashOfWal(new Uint8Array(last.buffer, last.byteOffset, bytes));
+  return {
+    tail: { lsn, bytes, hash },
+    file: join(dirname(file), segmentName(timeline, lsn, segmentBytes)),
+  };
 }
 
 function pageOf(lsn: number, { pageBytes }: WalForm): Lsn {

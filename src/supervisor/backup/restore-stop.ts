@@ -2,7 +2,8 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { type ArchiveReading, withArchive } from "../../postgres/backup/archive-source.ts";
 import { describeUnusable, type Unusable } from "../../postgres/backup/unusable-objects.ts";
-import { readAhead } from "../../postgres/wal/read-ahead.ts";
+import { type RecoveryEnd, readAhead } from "../../postgres/wal/read-ahead.ts";
+import { UnknownWalFormat } from "../../postgres/wal/wal-format.ts";
 
 export interface RestoreStop {
   /** Recovery ends before this record, with the same commits as at the time. */
@@ -13,7 +14,7 @@ export interface RestoreStop {
 
 /**
  * @param time as PostgreSQL reads it, to the microsecond. `atMs` is the same, cut off.
- * @returns null if PostgreSQL may stop by the time, or if the WAL ends before it.
+ * @returns null if PostgreSQL may stop by the time, or if the WAL ends before it or cannot be read. `whyHalfDropped` judges the result.
  */
 export async function stopFor(
   archive: ArchiveReading,
@@ -22,9 +23,9 @@ export async function stopFor(
 ): Promise<RestoreStop | null> {
   const [, finer = "0"] = /:\d{2}\.\d{3}(\d+)/.exec(time) ?? [];
   const atUs = atMs * 1_000 + Math.round(Number(`0.${finer}`) * 1_000);
-  const { effects, isReached, nextCommitMs } = await withArchive(archive, (source) =>
-    readAhead(source, { atUs }, "last-commit"),
-  );
+  const read = await readIfKnown(archive, { atUs }, "last-commit");
+  if (read instanceof UnknownWalFormat) return null;
+  const { effects, isReached, nextCommitMs } = read;
   const fromLsn = archive.control.consistentAt?.lsn ?? 0;
   // The promotion ends the locks.
   const first = effects.find(
@@ -44,7 +45,9 @@ export async function whyHalfDropped(
 ): Promise<string | null> {
   const lost = unusable.filter(({ kind }) => kind !== "prepared");
   if (lost.length === 0) return null;
-  const read = await withArchive(archive, (source) => readAhead(source, { lsn: endLsn }, "all"));
+  const read = await readIfKnown(archive, { lsn: endLsn }, "all");
+  if (read instanceof UnknownWalFormat)
+    return `${lost.map(describeUnusable).join("; ")}. The target may lie within a DROP: ${read.message}. Restore with an earlier target, or add --accept-shorter to go without it`;
   if (read.endLsn < endLsn)
     return `${lost.map(describeUnusable).join("; ")}. restore_command has not returned the WAL that shows since when. Try again, or add --accept-shorter to go without it`;
   const drops = read.effects.filter(({ kind }) => kind === "mark" || kind === "removal");
@@ -57,4 +60,12 @@ export async function whyHalfDropped(
   const earlier =
     first.avoidedAtMs === null ? "an earlier target" : `--to ${new Date(first.avoidedAtMs).toISOString()}`;
   return `the target lies within a DROP: ${taken.map(describeUnusable).join("; ")}. Restore with ${earlier}, which is before that DROP, or add --accept-shorter to go without it`;
+}
+
+/** A restore must not depend on this reading: PostgreSQL recovers WAL of any format by itself. */
+function readIfKnown(archive: ArchiveReading, end: RecoveryEnd, reach: "last-commit" | "all") {
+  return withArchive(archive, (source) => readAhead(source, end, reach)).catch((error: unknown) => {
+    if (error instanceof UnknownWalFormat) return error;
+    throw error;
+  });
 }

@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
 import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
+import { requireKnownFormat } from "../../postgres/wal/wal-format.ts";
 import { isUnwritten, sortWal } from "../../postgres/wal/wal-pages.ts";
 import type { Parts } from "../parts.ts";
 
@@ -59,12 +60,12 @@ export class SpareWal {
     const { paths, data, postmaster, clock, log, isCutOff } = this.#options;
     const control = isCutOff() ? await data.readControl() : null;
     if (control === null) return;
-    const findSpare = () =>
-      sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory)).spare;
-    const found = findSpare();
+    const sort = () => sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory));
+    const { begun, spare: found } = sort();
     // Most clusters have none, and need no look at their processes.
     const [first] = found;
     if (first === undefined) return;
+    for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
     const pid = postmaster.running?.pid;
     const tries = [...TRIES_MS];
     while (postmaster.walReceiverStatus() !== null) {
@@ -74,7 +75,7 @@ export class SpareWal {
     }
     const startMs = clock.nowMs();
     // The receiver may have gone on meanwhile, in the order of the files.
-    const spare = isUnwritten(this.#walDirectory, first, formOf(control)) ? found : findSpare();
+    const spare = isUnwritten(this.#walDirectory, first, formOf(control)) ? found : sort().spare;
     let files = 0;
     try {
       while (files < spare.length && postmaster.running?.pid === pid && isCutOff()) {

@@ -172,12 +172,8 @@ export class StandbyFiles {
     for (let later = control.timeline + 1; later <= timeline; later += 1)
       if (!names.has(historyFileName(later as TimelineId))) return null;
     const history = { timeline, ancestors: ancestorsIn(directory, timeline) };
-    const pages = new RecoveryPages(directory, history, formOf(control));
-    try {
-      return await read(pages, timeline);
-    } finally {
-      await pages.close();
-    }
+    await using pages = new RecoveryPages(directory, history, formOf(control));
+    return await read(pages, timeline);
   }
 }
 

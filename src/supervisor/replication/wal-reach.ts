@@ -76,12 +76,8 @@ export class WalReach {
     const directory = join(this.#options.dataDirectory, "pg_wal");
     const { timeline, checkpointLsn } = control;
     const history = { timeline, ancestors: ancestorsIn(directory, timeline) };
-    const pages = new RecoveryPages(directory, history, formOf(control));
-    try {
-      return await readChain(pages, checkpointLsn, () => false);
-    } finally {
-      await pages.close();
-    }
+    await using pages = new RecoveryPages(directory, history, formOf(control));
+    return await readChain(pages, checkpointLsn, () => false);
   }
 
   async #whole(upTo: Position): Promise<Lsn | null> {

@@ -159,7 +159,7 @@ export const HANDLERS = {
   "compare-with-source": askForLikeness,
   "read-last-record": async ({ paths, data }, end) => {
     const control = await data.requireControl();
-    return { isShutdown: endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
+    return { isShutdown: await endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
   },
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),

@@ -39,6 +39,9 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
   const spooled = ': --spool-path; [ "$PGBACKREST_ARCHIVE_ASYNC" != n ] || exit 31';
   const restoreCommand = () =>
     `${spooled}; echo %f >> ${place("fetched")}; gunzip < ${place("archive")}/%f > "%p"`;
+  /** Only the files that guacamole fetches for itself get the magic number of a later major, so PostgreSQL still recovers. */
+  const inLaterFormat = () =>
+    `${restoreCommand()} && case "%p" in *guacamole-ahead*) printf '\\377\\321' | dd of="%p" conv=notrunc status=none;; esac`;
   /** With the number of rows that the other session has committed by then. */
   const moments = new Map<string, { readonly time: string; readonly rows: string }>();
   const moment = (name: string) => moments.get(name) ?? { time: "", rows: "" };
@@ -176,6 +179,14 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       expect(reached).toContain(wording("database-is-half-dropped-and-cannot", '"shop"'));
     });
 
+    test("reads no WAL of an unknown format, and hands over a lost database only if an operator accepts that", async () => {
+      const later = { restoreCommand: inLaterFormat() };
+      const { time, rows } = moment("database");
+      expect((await restore(time, later)).problem).toContain(wording("has-wal-format", "D1FF"));
+      expect((await restore(time, { ...later, acceptsShorter: true })).problem).toBeNull();
+      expect(inCopy("postgres", ROWS)).toBe(rows);
+    });
+
     test("names a prepared transaction that locks a table, and fetches few files twice", async () => {
       const { reached } = await restore(moment("locked").time, { acceptsShorter: true });
       expect(reached).toContain(wording("prepared-transaction-locks-table", '"drop"'));
@@ -227,8 +238,8 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
 
   describe("a delayed standby", () => {
     /** @param time null: the settings leave the moment out, as after a failed start. */
-    async function aimAt(time: string | null, passesXid?: number) {
-      const ahead = { restoreCommand: restoreCommand(), ...(passesXid === undefined ? {} : { passesXid }) };
+    async function aimAt(time: string | null, passesXid?: number, command = restoreCommand()) {
+      const ahead = { restoreCommand: command, ...(passesXid === undefined ? {} : { passesXid }) };
       const aim = time === null ? {} : { untilMs: Date.parse(time) };
       const delay = { ms: DELAY_MS_MAX, restoreCommand: restoreCommand(), ...aim, ahead };
       const settings = late.settings({ late: delay, parameters: { max_prepared_transactions: "5" } });
@@ -311,6 +322,17 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       }
       await replay(moment("ended").time);
       expect(late.sql(ROWS)).toBe(moment("ended").rows);
+    });
+
+    test("is not started towards a moment in WAL of an unknown format", async () => {
+      note("unknown");
+      await archive();
+      await aimAt(moment("unknown").time, undefined, inLaterFormat());
+      await until("it is refused", async () => {
+        const answer = await late.respond({ kind: "start", epoch: epoch(1) });
+        expect(answer.ok).toBe(false);
+        return JSON.stringify(answer).includes(wording("has-wal-format", "D1FF")) || null;
+      });
     });
   });
 });

@@ -3,6 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { crc32c } from "../../../src/base/crc32c.ts";
 import { endsWithShutdown } from "../../../src/postgres/wal/last-record.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { lsn, timeline } from "../../support/situation.ts";
@@ -15,23 +16,29 @@ afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Writes records of these lengths and kinds. @returns where the last one ends. */
 function writeWal(...records: readonly (readonly [length: number, kind: number])[]): number {
-  const wal = Buffer.alloc(2 * FORM.segmentBytes);
-  let at = 0;
+  const wal = Buffer.alloc(3 * FORM.segmentBytes);
+  let [at, previous] = [FORM.segmentBytes, 0];
+  const headerBytes = () => (at % FORM.segmentBytes === 0 ? 40 : 24);
   for (const [length, kind] of records) {
     const record = Buffer.alloc(length);
     record.writeUInt32LE(length);
+    record.writeBigUInt64LE(BigInt(previous), 8);
     record[16] = kind;
+    const view = new DataView(record.buffer, record.byteOffset, length);
+    record.writeUInt32LE(crc32c(view, 0, 20, crc32c(view, 24, length)), 20);
+    previous = at % FORM.pageBytes === 0 ? at + headerBytes() : at;
     for (const [done, byte] of record.entries()) {
       if (at % FORM.pageBytes === 0) {
+        wal.writeUInt16LE(done === 0 ? 0 : 1, at + 2);
         wal.writeBigUInt64LE(BigInt(at), at + 8);
         wal.writeUInt32LE(done === 0 ? 0 : length - done, at + 16);
-        at += at % FORM.segmentBytes === 0 ? 40 : 24;
+        at += headerBytes();
       }
       wal[at++] = byte;
     }
     at = Math.ceil(at / 8) * 8;
   }
-  for (const start of [0, FORM.segmentBytes])
+  for (const start of [FORM.segmentBytes, 2 * FORM.segmentBytes])
     writeFileSync(
       join(directory, segmentName(timeline(1), lsn(start), FORM.segmentBytes)),
       wal.subarray(start, start + FORM.segmentBytes),
@@ -41,11 +48,11 @@ function writeWal(...records: readonly (readonly [length: number, kind: number])
 
 const isEnd = (at: number) => endsWithShutdown(directory, { timeline: timeline(1), lsn: lsn(at) }, FORM);
 
-test("a shutdown is found at every place, and nothing else is taken for one", () => {
+test("a shutdown is found at every place, and nothing else is taken for one", async () => {
   for (let before = 24; before < 1_300; before += 8) {
     const end = writeWal([before, ONLINE], [CHECKPOINT_BYTES, SHUTDOWN]);
-    const seen = [isEnd(end), isEnd(end - 8), isEnd(end + 8)];
-    seen.push(isEnd(writeWal([before, SHUTDOWN], [CHECKPOINT_BYTES, ONLINE])));
+    const seen = await Promise.all([end, end - 8, end + 8].map(isEnd));
+    seen.push(await isEnd(writeWal([before, SHUTDOWN], [CHECKPOINT_BYTES, ONLINE])));
     expect({ before, seen }).toEqual({ before, seen: [true, false, false, false] });
   }
 });
