@@ -41,6 +41,7 @@ const OWNED: Readonly<Record<string, string>> = {
   wal_receiver_status_interval: "it belongs to the detection of failures",
   wal_receiver_timeout: "it belongs to the detection of failures",
   wal_sender_timeout: "it belongs to the detection of failures",
+  wal_sender_shutdown_timeout: "a primary that stops must first send its last WAL to the standbys",
   wal_retrieve_retry_interval: "it belongs to the detection of failures",
   wal_receiver_create_temp_slot: "standbys need no replication slots",
   recovery_target_timeline: "standbys always follow the newest timeline",
@@ -70,6 +71,7 @@ export function isSetAnyway(name: string, text: string): boolean {
 export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
   "sync_replication_slots",
   "synchronized_standby_slots",
+  "wal_sender_shutdown_timeout",
 ]);
 
 /** A standby with one of these would stop somewhere of its own. */

@@ -14,6 +14,9 @@ export function isSameValue(wanted: string, { name, type, setting }: Shown): boo
       return wanted === "on" && setting === "pglz";
     case "datestyle":
       return isSameDateStyle(wanted, setting);
+    // Since PostgreSQL 19 it is a list, which is shown sorted.
+    case "log_min_messages":
+      return wordsOf(wanted).toSorted().join() === wordsOf(setting).toSorted().join();
     case "timezone":
     case "log_timezone":
       return wanted.toLowerCase() === setting.toLowerCase();

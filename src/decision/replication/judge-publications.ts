@@ -64,7 +64,8 @@ function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) 
   const isIn = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
   return (table: IdentifiedTable): PublicationEntry | null => {
     const topmost = [table, ...table.ancestors].findLast(isIn);
-    if (topmost === undefined && !allTables) return null;
+    // The entries of a publication of all tables are its exceptions (`EXCEPT`, since PostgreSQL 19).
+    if (allTables ? topmost !== undefined : topmost === undefined) return null;
     const name = viaRoot ? (topmost ?? table) : table;
     return entries.get(tableKey(name)) ?? { ...name, columns: null, filtered: null };
   };

@@ -143,6 +143,8 @@ function reloadableSettings(
     ["wal_receiver_create_temp_slot", "off"],
     // For other consumers. A member asks for its own when it connects.
     ["wal_sender_timeout", "60s"],
+    // A standby that lacks the last WAL cannot take over. The supervisor itself ends the senders that hold up a shutdown.
+    ...(places.major < 19 ? [] : ([["wal_sender_shutdown_timeout", "-1"]] as const)),
     // Each try is a line in the log. With nobody to ask there is no hurry; a reload wakes it at once.
     ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[pace]],
     ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),

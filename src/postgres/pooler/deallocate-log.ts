@@ -198,8 +198,12 @@ export function prefixOf(settings: LogSettings): string {
   return settingOf(settings, "log_line_prefix");
 }
 
-/** In the log these rank above an error. */
-const ABOVE_ERROR = /^(?:log|fatal|panic)$/i;
+/** Of the levels by type of process (since PostgreSQL 19), that of backends counts, or else the one without a type. */
+function isAboveError(levels: string): boolean {
+  const [, level = ""] =
+    /\bbackend:(\w+)/i.exec(levels) ?? /(?:^|,)[\s"]*(\w+)[\s"]*(?:,|$)/.exec(levels) ?? [];
+  return /^(?:log|fatal|panic)$/i.test(level);
+}
 
 /** Why the log does not show the failures, or not whose they are. Null: it does. */
 export function whyUnlogged(settings: LogSettings): string | null {
@@ -207,8 +211,8 @@ export function whyUnlogged(settings: LogSettings): string | null {
   const destination = value("log_destination").toLowerCase();
   if (!/stderr|csvlog|jsonlog/.test(destination)) return "log_destination names no file";
   for (const name of ["log_min_messages", "log_min_error_statement"]) {
-    if (ABOVE_ERROR.test(value(name))) return `${name} is above error`;
-    const own = settings.overrides?.[name]?.first.find((each) => ABOVE_ERROR.test(each.value));
+    if (isAboveError(value(name))) return `${name} is above error`;
+    const own = settings.overrides?.[name]?.first.find((each) => isAboveError(each.value));
     if (own !== undefined) return `${name} of ${own.role ?? own.database ?? "all roles"} is above error`;
   }
   if (value("logging_collector") === "on" && /csvlog|jsonlog/.test(destination)) return null;

@@ -68,6 +68,7 @@ const OF_FAILOVER: ReadonlySet<string> = new Set([
   "wal_receiver_status_interval",
   "wal_receiver_timeout",
   "wal_retrieve_retry_interval",
+  "wal_sender_shutdown_timeout",
   "wal_sender_timeout",
 ]);
 

@@ -77,6 +77,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("and names the line that it refuses, with the reason; the check leaves no files", async () => {
       const file = readFileSync(server.paths.hbaFile, "utf8");
       for (const [name, text] of Object.entries(HBA_FILES)) {
+        // PostgreSQL 19 has removed this method.
+        if (name === "radius" && major >= 19) continue;
         const trial = await server.tryAccess(linesOf(text));
         // Not every PostgreSQL is built with every method, and it says so.
         const faults = trial.kind === "bad" ? trial.faults : [];

@@ -411,6 +411,40 @@ describePrimary(
       );
       expect(await settle(declare({ shop: { logicalSlots: { typo: {} } } }))).toBe("");
     });
+
+    if (primary.installation.major >= 19)
+      test("published sequences are copied under the subscription's own role, and count as no tables", async () => {
+        sql("postgres", "CREATE ROLE clerk");
+        for (const name of ["till", "books"]) {
+          sql("postgres", `CREATE DATABASE ${name} OWNER clerk`);
+          sql(name, "SET ROLE clerk; CREATE TABLE bills (id serial PRIMARY KEY)");
+        }
+        sql(
+          "till",
+          "INSERT INTO bills DEFAULT VALUES; CREATE PUBLICATION bills FOR ALL TABLES, ALL SEQUENCES",
+        );
+        const spec = declare({
+          books: { subscriptions: { bills: { source: { database: "till" }, publications: ["bills"] } } },
+        });
+        const untilNumber = (number: string) =>
+          until(
+            `the sequence is at ${number}`,
+            async () => sql("books", "SELECT last_value FROM pg_sequences") === number || null,
+          );
+        expect(await settle(spec)).toBe("");
+        expect(
+          sql("books", "SELECT subowner::regrole FROM pg_subscription WHERE subname = 'bills'"),
+        ).toStartWith("guacamole_");
+        await untilRows("books", "bills", "1");
+        await untilNumber("1");
+        sql("till", "SELECT setval('bills_id_seq', 41); INSERT INTO bills DEFAULT VALUES");
+        expect(sql("books", "ALTER SUBSCRIPTION bills REFRESH SEQUENCES")).toBe("");
+        await untilRows("books", "bills", "1,42");
+        await untilNumber("42");
+        expect(await settle(spec)).toBe("");
+        const { subscriptions } = await primary.catalog.replication({ ...spec.databases });
+        expect(subscriptions.find(({ name }) => name === "bills")).toMatchObject({ tables: 1, errors: 0 });
+      });
   },
   () => ({ parameters: { wal_level: "logical" } }),
 );

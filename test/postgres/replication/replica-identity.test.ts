@@ -85,6 +85,15 @@ const SINCE_18: typeof SHAPES = [
   [generated("VIRTUAL", "c"), only({ where: "g > 0" }), ""],
   [generated("VIRTUAL", "id"), only({ where: "g > 0" }), "t"],
 ];
+const allBut = (table: string) => `CREATE PUBLICATION by_sql FOR ALL TABLES EXCEPT (TABLE ${table})`;
+const SINCE_19: typeof SHAPES = [
+  [`${KEYED}; CREATE TABLE other.u (n int); ${allBut("other.u")}`, WHOLE, ""],
+  [
+    `${PARTITIONED}; CREATE TABLE u (n int PRIMARY KEY); ${allBut("t")}`,
+    { tables: { public: { u: {} } } },
+    "",
+  ],
+];
 
 const RESET = `
   SET client_min_messages = error; DROP PUBLICATION IF EXISTS p, by_sql; DROP SCHEMA IF EXISTS public, other CASCADE;
@@ -137,13 +146,14 @@ describePrimary(
     test("each shape is judged as PostgreSQL does, and each printed statement cures it", async () => {
       const { major } = primary.installation;
       expect(sql("CREATE FOREIGN DATA WRAPPER w; CREATE SERVER s FOREIGN DATA WRAPPER w")).toBe("");
-      for (const [setup, spec, refusing] of major >= 18 ? [...SHAPES, ...SINCE_18] : SHAPES) {
+      const shapes = [...SHAPES, ...(major >= 18 ? SINCE_18 : []), ...(major >= 19 ? SINCE_19 : [])];
+      for (const [setup, spec, refusing] of shapes) {
         const at = `${setup} ${JSON.stringify(spec)}`;
         expect([at, sql(`${RESET}; ${setup}`)]).toEqual([at, ""]);
         const foreseen = await publish(spec);
         const real = refused();
         expect([at, linesOf(foreseen), linesOf(await look())]).toEqual([at, real, real]);
-        if (major === 18)
+        if (major >= 18)
           expect([at, foreseen.tables.map(({ table }) => table).join(" ")]).toEqual([at, refusing]);
         const statements = wordingLike("run-in", "postgres", /(.*;)/).exec(curesFor(foreseen))?.[1];
         if (statements === undefined) continue;

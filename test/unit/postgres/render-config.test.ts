@@ -223,3 +223,11 @@ test("while workers are held, every other library is found where it was", () => 
   expect(pathOf({}, "/base:$libdir")).toEndWith("their-pause:/base:$libdir'");
   expect(pathOf({ parameters: { dynamic_library_path: "/set" } }, "/base")).toEndWith("their-pause:/set'");
 });
+
+test("a primary that stops waits for its standbys, on the majors that could be told not to", () => {
+  const timeoutOn = (major: number) =>
+    ownedSettings(SETTINGS, { ...PLACES, major }).get("wal_sender_shutdown_timeout");
+  expect([18, 19].map(timeoutOn)).toEqual([undefined, "-1"]);
+  const cluster = { wal_sender_shutdown_timeout: "0", work_mem: "7MB" };
+  expect(parametersOf({ cluster }, "m1" as MemberId, "primary")).toEqual({ work_mem: "7MB" });
+});

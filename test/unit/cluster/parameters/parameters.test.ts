@@ -324,7 +324,7 @@ describe("a change of parameters", () => {
   });
 
   test("that a release has accepted, and that is guacamole's now, passes with a notice", () => {
-    const change = { cluster: { sync_replication_slots: "on" } };
+    const change = { cluster: { sync_replication_slots: "on", wal_sender_shutdown_timeout: "1s" } };
     expect(checkNames(change)).toEqual([]);
     expect(noticesOf(change, [server()]).join(" ")).toContain(wording("has-no-effect-because-guacamole"));
   });
@@ -415,6 +415,8 @@ describe("a change of parameters", () => {
     ["DateStyle", "string", "iso, mdy", "ISO, MDY", true],
     ["DateStyle", "string", "european", "ISO, DMY", true],
     ["DateStyle", "string", "sql", "ISO, MDY", false],
+    ["log_min_messages", "string", "backend:fatal,warning", "warning, backend:fatal", true],
+    ["log_min_messages", "string", "warning,backend:fatal", "fatal, backend:warning", false],
     ["client_encoding", "string", "utf-8", "UTF8", true],
     ["log_file_mode", "integer", "0640", "0640", true],
     ["log_file_mode", "integer", "0600", "0640", false],
