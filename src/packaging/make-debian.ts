@@ -1,11 +1,12 @@
 /** The package for Debian and Ubuntu. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
 import { type Packing, run, write, writeTree } from "./package-tree.ts";
 
 const MAINTAINER = "guacamole developers <guacamole@localhost>";
 /** Any of them; the first that the distribution has is installed where there is none. */
-const SERVERS = [18, 17, 16, 15].map((major) => `postgresql-${major}`).join(" | ");
+const SERVERS = TESTED_MAJORS.map((major) => `postgresql-${major}`).join(" | ");
 
 /** @returns the package's file. */
 export function makeDebian({ version, architecture, executable, contents, output }: Packing): string {

@@ -2,9 +2,12 @@
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
 import { type Packing, run, writeTree } from "./package-tree.ts";
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
+/** How the names of PostgreSQL's own packages begin. */
+const PGDG = TESTED_MAJORS.map((major) => `postgresql${major}`);
 
 /** @returns the package's file. */
 export function makeRpm({ version, architecture, executable, contents, output }: Packing): string {
@@ -26,6 +29,8 @@ export function makeRpm({ version, architecture, executable, contents, output }:
       _tmppath: top,
       _dbpath: join(top, "database"),
       guacamole_version: version,
+      pgdg_servers: PGDG.map((name) => `${name}-server`).join(" or "),
+      pgdg_contribs: PGDG.map((name) => `(${name}-contrib if ${name}-server)`).join(", "),
     };
     const defined = Object.entries(macros).flatMap(([name, value]) => ["--define", `${name} ${value}`]);
     run(["rpmbuild", "-bb", "--quiet", "--target", `${target}-linux`, ...defined, spec]);

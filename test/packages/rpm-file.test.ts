@@ -99,7 +99,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
 
   test.each([
     ["postgresql15-server", true],
-    ["postgresql18-server", true],
+    ["postgresql19-server", true],
     ["postgresql-server = 15.6", true],
     ["postgresql-server = 13.14", false],
     ["postgresql-server >= 14.20", false],
@@ -110,7 +110,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
 
   test("recommends the contrib of the server that is there", () => {
     expect(query("--recommends")).toEqual(
-      ["", 15, 16, 17, 18].map((major) => `(postgresql${major}-contrib if postgresql${major}-server)`),
+      ["", 15, 16, 17, 18, 19].map((major) => `(postgresql${major}-contrib if postgresql${major}-server)`),
     );
   });
 

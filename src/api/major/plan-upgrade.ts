@@ -3,6 +3,7 @@
 import { archiveDirectoryOf, directoryCommands } from "../../cluster/backup/archive-setting.ts";
 import { freeDirectoryOf } from "../../cluster/major/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
+import { whyUntested } from "../../cluster/members/tested-majors.ts";
 import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
 import { wayBackThere } from "../../cluster/site/site-major.ts";
@@ -43,6 +44,13 @@ export function planUpgrade(
   const archive = archiveIn(state, request);
   // The log would refuse these commands only at the commit point.
   if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
+  const untested = whyUntested(to);
+  if (untested !== null && request.allowUntested !== true)
+    throw conflict(
+      "upgrade-refused",
+      `The cluster cannot be upgraded now: ${untested}.`,
+      "Nothing was changed. Install a later release of guacamole, or add --allow-untested.",
+    );
   const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
   if (!draft.ok)
     throw conflict(

@@ -39,6 +39,7 @@ export const UpgradeRequestSchema = t.Object(
     giveUpReplication: flag(
       "Continue even if slots, replication origins or the positions of subscriptions are lost, which the checks name",
     ),
+    allowUntested: flag("Upgrade to a major version that this release of guacamole is not tested with"),
     interrupt: flag("Continue if transactions outlast the poolers' pause; those transactions fail"),
   },
   { ...closed, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },

@@ -97,6 +97,7 @@ function upgradeCommand(ports: CliPorts) {
       "--give-up-replication",
       "accept that slots and subscriptions which pg_upgrade does not preserve must be resynchronized",
     )
+    .option("--allow-untested", "upgrade to a major version that this release is not tested with")
     .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail")
     .option(...YES)
     .addHelpText(
@@ -116,6 +117,7 @@ function upgradeCommand(ports: CliPorts) {
       );
       const body = {
         ...{ to, dryRun, rehearse, archiveCommand, restoreCommand, giveUpReplication, interrupt },
+        allowUntested: options.allowUntested,
         archiveDirectory: options.archiveDir,
         wayBackSeconds: options.wayBack,
         clone: clone === undefined ? undefined : [...clone],

@@ -4,7 +4,13 @@
 export const OLDEST_MAJOR = 15;
 
 /** Each major renames columns, wait events or messages that guacamole reads. Raise it when the tests pass on the next. */
-export const NEWEST_TESTED_MAJOR = 18;
+export const NEWEST_TESTED_MAJOR = 19;
+
+/** The newest first. The packages accept these servers. */
+export const TESTED_MAJORS = Array.from(
+  { length: NEWEST_TESTED_MAJOR - OLDEST_MAJOR + 1 },
+  (_, back) => NEWEST_TESTED_MAJOR - back,
+);
 
 /** As a sentence without its full stop. Null: it is tested. */
 export function whyUntested(major: number): string | null {

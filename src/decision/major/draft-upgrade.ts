@@ -6,7 +6,6 @@ import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
-import { whyUntested } from "../../cluster/members/tested-majors.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
@@ -67,8 +66,6 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
   if (!isWritable) yield `it accepts no writes (${reason})`;
   else if (from === 0) yield "guacamole does not report on the primary now";
   else if (to <= from) yield `it runs PostgreSQL ${from}, and ${to} is not newer`;
-  const untested = whyUntested(to);
-  if (untested !== null) yield untested;
   if (state.link != null && state.featureLevel < LINKED_UPGRADE_LEVEL)
     yield "a link to a second site outlasts an upgrade only from guacamole 0.5.0 on. Finish the upgrade of guacamole on both sites first";
   const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);

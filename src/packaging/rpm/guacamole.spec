@@ -1,4 +1,4 @@
-# make-rpm.ts lays out the files, and defines guacamole_version.
+# make-rpm.ts lays out the files, and defines guacamole_version, pgdg_servers and pgdg_contribs.
 
 # Nothing strips or rewrites the executable: the program is data inside Bun's own.
 %global __os_install_post %{nil}
@@ -12,7 +12,7 @@
 %global _buildhost localhost
 
 # PGDG's packages, or AppStream's from a stream that is new enough. PGDG's 14 provides ">= 14", which overlaps ">= 15".
-%global servers (postgresql18-server or postgresql17-server or postgresql16-server or postgresql15-server or (postgresql-server >= 15 without postgresql-server < 15))
+%global servers (%{pgdg_servers} or (postgresql-server >= 15 without postgresql-server < 15))
 
 Name: guacamole
 Version: %{guacamole_version}
@@ -31,10 +31,7 @@ Requires(post): coreutils, systemd
 Requires(preun): systemd, util-linux
 Requires(postun): systemd
 # Extensions, pg_amcheck for rehearsals, and in AppStream pg_waldump.
-Recommends: (postgresql18-contrib if postgresql18-server)
-Recommends: (postgresql17-contrib if postgresql17-server)
-Recommends: (postgresql16-contrib if postgresql16-server)
-Recommends: (postgresql15-contrib if postgresql15-server)
+Recommends: %{pgdg_contribs}
 Recommends: (postgresql-contrib if postgresql-server)
 Suggests: pgbouncer >= 1.24
 

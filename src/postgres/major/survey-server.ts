@@ -23,6 +23,8 @@ export interface Survey {
   readonly catalogBytes: ReadonlyMap<string, number>;
   /** The file that this server has archived last. Null: none. */
   readonly lastArchived: string | null;
+  /** `max_locks_per_transaction`. Null: it has PostgreSQL's default. */
+  readonly locks: string | null;
   /** Those that receive from another database of this server. */
   readonly ownSubscriptions: readonly string[];
   /** The first few roles that are no superusers, and have code that `pg_upgrade` may run as one. */
@@ -44,6 +46,7 @@ const SERVER_QUERY = `SELECT json_build_object(
   'databases', (${DATABASES}),
   'isPrimary', NOT pg_is_in_recovery(),
   'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
+  'locks', (SELECT setting FROM pg_settings WHERE name = 'max_locks_per_transaction' AND source <> 'default'),
   'slots', (SELECT coalesce(json_agg(slot), '[]') FROM (
     SELECT slot_name AS name, active AS "isActive",
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
@@ -88,8 +91,9 @@ export function superuserAt(server: LocalServer): Readonly<Record<string, string
 
 /** @throws {Error} with the message of `psql`. */
 export async function surveyServer(server: LocalServer): Promise<Survey> {
-  const { databases, isPrimary, lastArchived, ownSubscriptions, ...facts } = await ask<
-    UpgradeFacts & Pick<Survey, "isPrimary" | "lastArchived" | "ownSubscriptions"> & { databases: string[] }
+  const { databases, isPrimary, lastArchived, locks, ownSubscriptions, ...facts } = await ask<
+    UpgradeFacts &
+      Pick<Survey, "isPrimary" | "lastArchived" | "locks" | "ownSubscriptions"> & { databases: string[] }
   >(server, "template1", SERVER_QUERY);
   const extensions = new Set<string>();
   const authors = new Set<string>();
@@ -110,6 +114,7 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     extensions: [...extensions].sort(),
     catalogBytes,
     lastArchived,
+    locks,
     ownSubscriptions,
     authors: [...authors].sort().slice(0, NAMED_MAX),
   };

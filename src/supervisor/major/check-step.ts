@@ -28,7 +28,7 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   requireLinksOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
   requireFreePlaces(job);
-  const { facts, isPrimary, extensions, catalogBytes, lastArchived, ownSubscriptions, authors } =
+  const { facts, isPrimary, extensions, catalogBytes, lastArchived, locks, ownSubscriptions, authors } =
     await surveyServer(server);
   if (facts.archive !== "none") await requireArchiveNear(job, isPrimary);
   await requireRoom(paths.dataDirectory, catalogBytes);
@@ -43,12 +43,15 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   if (request.isUpgrader !== true) await removeNewData(paths, null);
   const own = `the subscriptions ${ownSubscriptions.join(", ")} end with the server that they receive from. Stop the writers of their source databases first: if a change is left over, the upgrade is undone`;
   const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
+  const fewer = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major, double it`;
+  const losesLocks = isPrimary && locks !== null && installation.major < 19 && request.to >= 19;
   return {
     facts: { ...facts, build: made.build },
     notes: [
       ...notes,
       ...tried,
       ...(isAtRisk ? [own] : []),
+      ...(losesLocks ? [fewer] : []),
       ...(authors.length > 0 ? [codeNote(authors)] : []),
     ],
   };

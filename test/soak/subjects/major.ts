@@ -1,13 +1,13 @@
 /** PostgreSQL's major is upgraded to the newest. Whatever gets in the way, all members end on one major, with every row. */
 
-import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
+import { allMajors } from "../../support/postgres/postgres-majors.ts";
 import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { SecondSite } from "../second-site.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 
 const MAJOR = "select current_setting('server_version_num')::int / 10000";
-const TO = String(NEWEST_TESTED_MAJOR);
+const TO = String(allMajors().at(-1)?.major);
 
 const upgrade = action({
   name: "major-upgrade",

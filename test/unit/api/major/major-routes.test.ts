@@ -72,6 +72,12 @@ test.each([
   expect(await refusalOf(on16(), body)).toContain(said);
 });
 
+test("an untested major is accepted when the request allows it", async () => {
+  const fake = on16();
+  expect((await request(fake, "POST", PATH, { to: 99, allowUntested: true })).status).toBe(202);
+  expect(fake.state?.upgrade?.to).toBe(99);
+});
+
 test("a stopped or delayed member has to be named", async () => {
   expect(
     await refusalOf(on16({ members: members({ stopped: { by: "ann", atMs: 0 } }) }), { to: 18 }),
