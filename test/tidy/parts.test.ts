@@ -45,7 +45,8 @@ describe("the parts of the tests", () => {
     expect(chosen(false)).toEqual(
       new Set(
         all.filter(
-          (name) => !/^(packages|images|shutdowns|ansible|production|kube|helm-|manual-)/.test(name),
+          (name) =>
+            !/^(packages|images|shutdowns|ansible|production|kube|helm-|manual-|newest-postgres)/.test(name),
         ),
       ),
     );

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { appendFileSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeStory } from "../../support/cluster-story.ts";
-import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { NEWEST, UpgradedLife, upgradedFrom } from "../../support/major/upgraded-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const IDENTITY = [
@@ -18,7 +18,11 @@ const LOGIN_TRIGGER = `CREATE TABLE public.logins (at timestamptz); CREATE FUNCT
   AS $$ BEGIN IF NOT pg_is_in_recovery() AND inet_client_addr() IS NULL THEN INSERT INTO public.logins VALUES (now()); END IF; END $$;
   CREATE EVENT TRIGGER note_login ON login EXECUTE FUNCTION public.note_login()`;
 
-for (const from of [15, 17]) {
+/** The major before does not know it. */
+const NEW_PARAMETER = NEWEST.major < 19 ? "io_workers" : "io_min_workers";
+const HALVES_LOCKS = NEWEST.major >= 19;
+
+for (const from of new Set([15, 17].map(upgradedFrom))) {
   let contents = "";
   describeStory(
     `from PostgreSQL ${from} to the newest`,
@@ -26,6 +30,10 @@ for (const from of [15, 17]) {
     (part) => {
       part("what pg_upgrade or the new major refuses is found while the cluster serves", async (life) => {
         await life.bringUp();
+        if (HALVES_LOCKS) {
+          await life.command("config", "set", "max_locks_per_transaction=80", "--restart");
+          await life.untilWhole();
+        }
         await life.fill();
         await life.startWriting();
         const primary = await life.primary();
@@ -47,7 +55,7 @@ for (const from of [15, 17]) {
         await life.sql(primary, "SELECT pg_drop_replication_slot('barman')");
         await life.sql(primary, "CREATE UNLOGGED SEQUENCE numbers");
 
-        if (from === 17) expect(await life.sql(primary, LOGIN_TRIGGER, "ledger")).toBe("");
+        if (from >= 17) expect(await life.sql(primary, LOGIN_TRIGGER, "ledger")).toBe("");
         else {
           const [standby = primary] = await life.standbys();
           const file = join(standby.dataDirectory, "postgresql.conf");
@@ -80,6 +88,7 @@ for (const from of [15, 17]) {
         expect(stderr).toContain(
           wording("unlogged-tables", "postgres.public.numbers, postgres.public.scratch"),
         );
+        if (HALVES_LOCKS) expect(stderr).toContain(wording("locks-stay-at", "80"));
         expect(stderr).not.toContain(wording("and-copied-that-differed-from-primary"));
         expect(await life.primary()).toBe(primary);
         await life.untilWritesGoOn();
@@ -93,7 +102,7 @@ for (const from of [15, 17]) {
         expect((await life.ask(primary, "member", "start", wayBack?.member ?? "")).stderr).toContain(
           "postgres finish",
         );
-        if (from === 17) return;
+        if (from >= 17) return;
         const kept = life.cluster.member(wayBack?.member ?? "");
         appendFileSync(join(kept.dataDirectory, "postgresql.conf"), "maintenance_work_mem = 99MB\n");
         await life.command("postgres", "finish");
@@ -104,15 +113,15 @@ for (const from of [15, 17]) {
         await life.until("the old data is gone", async () => life.leftOvers.length === 0);
       });
 
-      if (from === 17)
+      if (from >= 17)
         part("a rollback loses what was written since, and the upgrade can be done again", async (life) => {
           const primary = await life.primary();
           await life.sql(primary, "INSERT INTO empty VALUES (1)");
-          await life.command("config", "set", "io_workers=2");
+          await life.command("config", "set", `${NEW_PARAMETER}=2`);
           expect((await life.ask(primary, "postgres", "rollback", "--accept-loss")).stderr).toContain(
-            "io_workers",
+            NEW_PARAMETER,
           );
-          await life.command("config", "reset", "io_workers");
+          await life.command("config", "reset", NEW_PARAMETER);
           expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain(
             wording("this-would-be-lost-nothing", wording("every-commit-since")),
           );

@@ -1,14 +1,14 @@
 /** Clients of real PgBouncers notice only a wait while the major changes, or fails to. */
 import { expect } from "bun:test";
 import { describeStory } from "../../support/cluster-story.ts";
-import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { NEWEST, UpgradedLife, upgradedFrom } from "../../support/major/upgraded-life.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled } from "../../support/pooler/pooled-life.ts";
 import { unnoticed } from "../../support/pooler/pooled-load.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { wording } from "../../support/wording/wording.ts";
 
-const FROM = 15;
+const FROM = upgradedFrom(15);
 
 function makeLife(): UpgradedLife {
   const life = new UpgradedLife(FROM);

@@ -12,6 +12,7 @@ import {
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
+import { defined } from "../../../src/base/assert.ts";
 import {
   addPgBackRest,
   archiveByCp,
@@ -21,14 +22,18 @@ import {
 } from "../../support/backup/backup-tools.ts";
 import { LATER_PGBACKREST } from "../../support/backup/later-pgbackrest.ts";
 import { describeStory } from "../../support/cluster-story.ts";
-import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { NEWEST, UpgradedLife, upgradedFrom } from "../../support/major/upgraded-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
-const FROM = 15;
-/** The machine's own pgBackRest, if it is too old for the newest major. */
-const OLD_PGBACKREST = [Bun.which("pgbackrest") ?? []]
-  .flat()
-  .find((program) => Number(/ 2\.(\d+)/.exec(`${Bun.spawnSync([program, "version"]).stdout}`)?.[1]) < 55);
+const FROM = upgradedFrom(15);
+/** The machine's own, or the newest, which a run on Debian's newest PostgreSQL has first in `PATH`. */
+const IN_PATH = Bun.which("pgbackrest") ?? LATER_PGBACKREST;
+const RELEASES = [IN_PATH, LATER_PGBACKREST];
+const knowsNewest = (program: string) =>
+  Number(/ 2\.(\d+)/.exec(`${Bun.spawnSync([program, "version"]).stdout}`)?.[1]) >=
+  (NEWEST.major < 19 ? 55 : 60);
+const OLD_PGBACKREST = RELEASES.find((program) => !knowsNewest(program));
+const newPgBackRest = () => defined(RELEASES.findLast(knowsNewest), "a pgBackRest knows the newest major");
 
 const programOf = ({ cluster }: UpgradedLife) => join(cluster.root, "pgbackrest");
 
@@ -193,7 +198,7 @@ describeStory(
   "backups of pgBackRest across a major upgrade",
   () => {
     const life = new UpgradedLife(FROM);
-    install(life, OLD_PGBACKREST ?? LATER_PGBACKREST);
+    install(life, OLD_PGBACKREST ?? newPgBackRest());
     addPgBackRest(life.cluster, programOf(life));
     return life;
   },
@@ -205,7 +210,7 @@ describeStory(
       await bringUp(life, PGBACKREST.setUp);
       if (OLD_PGBACKREST === undefined) return;
       expect((await life.upgrade()).stderr).toContain(wording("pgbackrest-cannot-read-data"));
-      install(life, LATER_PGBACKREST);
+      install(life, newPgBackRest());
     });
 
     part("a backup follows the upgrade", async (life) => {

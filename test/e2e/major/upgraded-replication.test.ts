@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { join } from "node:path";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
-import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { IS_FROM_PREVIOUS, NEWEST, UpgradedLife, upgradedFrom } from "../../support/major/upgraded-life.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
 import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
@@ -109,8 +109,8 @@ class ReplicatedLife extends UpgradedLife {
 }
 
 describeStory(
-  "logical replication across an upgrade from PostgreSQL 17",
-  () => new ReplicatedLife(17),
+  `logical replication across an upgrade from PostgreSQL ${upgradedFrom(17)}`,
+  () => new ReplicatedLife(upgradedFrom(17)),
   (part) => {
     /** The highest row when the reader's slot was there. */
     let before = 0;
@@ -235,34 +235,35 @@ describeStory(
   },
 );
 
-describeStory(
-  "logical replication across an upgrade from PostgreSQL 15",
-  () => new ReplicatedLife(15, 2),
-  (part) => {
-    part("it is refused, and names what would be lost", async (life) => {
-      await life.replicate();
-      expect((await life.upgrade()).stderr).toMatch(
-        regex`${wording("judge-checks-logical-slots")} changes${wording("check-nor")}.* ${wording("positions-of-subscriptions")} news.*--give-up-replication`,
-      );
-    });
+if (!IS_FROM_PREVIOUS)
+  describeStory(
+    "logical replication across an upgrade from PostgreSQL 15",
+    () => new ReplicatedLife(15, 2),
+    (part) => {
+      part("it is refused, and names what would be lost", async (life) => {
+        await life.replicate();
+        expect((await life.upgrade()).stderr).toMatch(
+          regex`${wording("judge-checks-logical-slots")} changes${wording("check-nor")}.* ${wording("positions-of-subscriptions")} news.*--give-up-replication`,
+        );
+      });
 
-    part("given up, nothing goes on by itself, and a new copy works", async (life) => {
-      expect(await life.upgrade("--give-up-replication")).toMatchObject({ exitCode: 0 });
-      life.other.sql("INSERT INTO news VALUES (2)");
-      await life.expectGivenUp(wording("major-upgrade"));
-      await life.command("subscription", "drop", "postgres", "news");
-      await life.until("it is gone", async () => (await life.onPrimary("TABLE pg_subscription")) === "");
-      await life.onPrimary("TRUNCATE news");
-      const from = [
-        "--from",
-        `127.0.0.1:${life.other.port}/postgres`,
-        "--user",
-        "postgres",
-        "--tls",
-        "disable",
-      ];
-      await life.command("subscription", "set", "postgres", "news", ...from, "--publication", "news");
-      await life.publish(3, "1,2,3");
-    });
-  },
-);
+      part("given up, nothing goes on by itself, and a new copy works", async (life) => {
+        expect(await life.upgrade("--give-up-replication")).toMatchObject({ exitCode: 0 });
+        life.other.sql("INSERT INTO news VALUES (2)");
+        await life.expectGivenUp(wording("major-upgrade"));
+        await life.command("subscription", "drop", "postgres", "news");
+        await life.until("it is gone", async () => (await life.onPrimary("TABLE pg_subscription")) === "");
+        await life.onPrimary("TRUNCATE news");
+        const from = [
+          "--from",
+          `127.0.0.1:${life.other.port}/postgres`,
+          "--user",
+          "postgres",
+          "--tls",
+          "disable",
+        ];
+        await life.command("subscription", "set", "postgres", "news", ...from, "--publication", "news");
+        await life.publish(3, "1,2,3");
+      });
+    },
+  );

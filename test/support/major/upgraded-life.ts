@@ -9,10 +9,15 @@ import { defined } from "../../../src/base/assert.ts";
 import { doAllStream, type LocalMember, type MemberHost } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { ClusterLife, makeCluster } from "../cluster-life.ts";
+import { wantsNewestPostgres } from "../postgres/newest-postgres.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment, type Run } from "../tested-binary.ts";
 
 export const NEWEST = defined(allMajors().at(-1), "PostgreSQL is installed");
+
+/** A run on Debian's newest PostgreSQL upgrades from the major before it, and leaves the earlier ones to the other runs. */
+export const IS_FROM_PREVIOUS = wantsNewestPostgres(process.env);
+export const upgradedFrom = (usual: number): number => (IS_FROM_PREVIOUS ? NEWEST.major - 1 : usual);
 
 /** One row for each table of the present database, with a hash of all its rows. */
 const CONTENTS = `SELECT oid::regclass, (xpath('/row/hash/text()', query_to_xml(

@@ -2,7 +2,9 @@
 
 import { existsSync, readdirSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
+import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
 import { type Installation, inspectInstallation } from "../../../src/postgres/versions.ts";
+import { NEWEST_BIN, wantsNewestPostgres } from "./newest-postgres.ts";
 
 const TOOLS = resolve(import.meta.dir, "../../../.tools");
 
@@ -27,11 +29,14 @@ export function allMajors(): readonly Installation[] {
     const found = inspectInstallation(directory);
     if (found.ok && !byMajor.has(found.value.major)) byMajor.set(found.value.major, found.value);
   }
+  if (wantsNewestPostgres(process.env) && !byMajor.has(NEWEST_TESTED_MAJOR))
+    throw new Error(`PostgreSQL ${NEWEST_TESTED_MAJOR} is asked for, and ${NEWEST_BIN} does not have it`);
   return [...byMajor.values()].sort((a, b) => a.major - b.major);
 }
 
 function candidates(): readonly string[] {
   return [
+    ...(wantsNewestPostgres(process.env) ? [NEWEST_BIN] : []),
     ...directoriesIn("/usr/lib/postgresql", () => true),
     ...directoriesIn(TOOLS, (name) => name.startsWith("postgresql-")),
     ...(process.env["PATH"] ?? "").split(delimiter).filter((directory) => directory !== ""),

@@ -14,6 +14,7 @@ import { DEBIAN_BASE } from "../hosts/debian-base.ts";
 import { STOCK_IMAGES } from "../hosts/stock-images.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
+import { fetchNewestPostgres, NEWEST_BIN } from "../postgres/newest-postgres.ts";
 import { binWithPgvector, fetchPgvector, PGVECTOR } from "../postgres/pgvector.ts";
 import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
@@ -70,6 +71,7 @@ export function openClone(): Clone {
     for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
     // Out of the same cache, since an installation cannot be copied.
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
+    if (existsSync(NEWEST_BIN)) fetchNewestPostgres(directory);
     if (existsSync(binWithPgvector(PGVECTOR.to))) fetchPgvector(join(directory, ".tools"));
     for (const path of [
       ...SUITES.map(pgBouncerDirectory),

@@ -3,6 +3,7 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
+import { wantsNewestPostgres } from "../postgres/newest-postgres.ts";
 import { listFiles } from "../source-tree.ts";
 
 /** One run of `bun test`. */
@@ -39,6 +40,8 @@ const OLDEST = { GUACAMOLE_TEST_MAJORS: "oldest" };
 const OLDEST_AND_NEWEST = { GUACAMOLE_TEST_MAJORS: "ends" };
 /** With it `pgbackrest` in the run's `PATH` is Debian 13's, and not the machine's. */
 const LATER = { GUACAMOLE_TEST_PGBACKREST: "later" };
+/** With it the newest major is that of Debian's unstable or experimental, and upgrades begin at the one before. */
+const NEWEST_POSTGRES = { GUACAMOLE_TEST_POSTGRES: "newest", ...NEWEST };
 
 const using = (environment: Readonly<Record<string, string>>, runs: Runs): Runs =>
   runs.map((run) => ({ ...run, environment: { ...run.environment, ...environment } }));
@@ -180,6 +183,7 @@ const DIFFERENT_ON_EACH_MAJOR = filesIn(
   // These read the WAL or the control file.
   ...["backup/before-drops", "backup/ended-segments", "failover/control-file", "failover/whole-records"],
   ...["failover/replay-end", "failover/reset-wal", "failover/torn-record", "replication/trim-wal"],
+  "failover/spare-wal",
   // These write parameters and rules that came or went with a major.
   ...["parameters/start-configuration", "failover/promotion", "hba/access", "backup/sealed-recovery"],
   ...["backup/rehearsal-powers", "login-fallbacks", "psql-sessions", "others-code"],
@@ -373,6 +377,20 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     })),
     { path: POSTGRES, without: pathsOf(ALIKE_ON_EVERY_MAJOR), environment: OLDEST },
   ],
+
+  "newest-postgres": using(NEWEST_POSTGRES, [
+    ...using({ GUACAMOLE_TEST_PGBACKREST: "newest" }, e2e("upgraded-backups")),
+    ...e2e("major-upgrade", "upgraded-replication", "pooled-upgrade"),
+    ...using({ CHANGES_OF_PRIMARY: "2" }, e2e("logical-replication")),
+    ...e2e("failover"),
+    ...DIFFERENT_ON_EACH_MAJOR,
+    ...filesIn(
+      POSTGRES,
+      "replication/stop-with-consumers",
+      "replication/replica-identity",
+      "site/other-site",
+    ),
+  ]),
 };
 
 /** `make test-release`: too slow for a part, so no commit's hash chooses it. */
@@ -414,6 +432,11 @@ export function fileByFile(runs: Runs): Runs {
 /** Whether a run needs Debian hosts. */
 export function needsDebian({ path }: TestRun): boolean {
   return path.includes(PACKAGES) || path.includes(MANUAL);
+}
+
+/** Whether a run needs the PostgreSQL that is unpacked from Debian. */
+export function needsNewestPostgres({ environment = {} }: TestRun): boolean {
+  return wantsNewestPostgres(environment);
 }
 
 /** Whether a run may build container images. */
@@ -462,7 +485,7 @@ export function startsServers({ path }: TestRun): boolean {
  */
 export function partOfCommit(hash: string, hasDebian: boolean): string {
   const names = Object.entries(LONG_PARTS)
-    .filter(([, runs]) => hasDebian || !runs.some(needsDebian))
+    .filter(([, runs]) => hasDebian || !runs.some((run) => needsDebian(run) || needsNewestPostgres(run)))
     .map(([name]) => name);
   const name = names[Number.parseInt(hash.slice(0, 8), 16) % names.length];
   if (name === undefined) throw new Error(`'${hash}' is no hash of a commit`);

@@ -19,6 +19,7 @@ import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
+import { fetchNewestPostgres, newestBuild, wantsNewestPostgres } from "../postgres/newest-postgres.ts";
 import { fetchPgvector } from "../postgres/pgvector.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
@@ -34,6 +35,7 @@ import {
   needsGuest,
   needsImages,
   needsKubernetes,
+  needsNewestPostgres,
   needsPatroni,
   needsPgvector,
   needsSeaweedFs,
@@ -171,6 +173,11 @@ async function main(args: string[]): Promise<number> {
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
   if (all.some(startsServers)) prepare(fetchPgBouncers);
   if (all.some(startsServers)) prepare(fetchLaterPgBackRest);
+  if (wantsNewestPostgres(process.env) || all.some(needsNewestPostgres))
+    prepare(() => {
+      fetchNewestPostgres();
+      say(`GUACAMOLE_TEST_POSTGRES=newest is ${newestBuild()}`);
+    });
   if (all.some(needsPatroni)) prepare(fetchPatroni);
   if (all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
