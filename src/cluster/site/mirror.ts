@@ -28,7 +28,7 @@ export function mirrorOf({
   fromFiles,
 }: ClusterState): Mirror {
   return {
-    roles: itemsOf(declared?.roles),
+    roles: itemsOf(declared?.roles && withoutOrders(declared.roles)),
     databases: itemsOf(declared?.databases),
     drift: declared?.drift ?? "correct",
     access: access === undefined ? null : withoutRevision(access),
@@ -103,6 +103,10 @@ export const turnedAccess = remembered(
   },
 );
 
+/** A command's drop reaches the other site in the WAL. Copied there, it would take later roles of that name in an earlier release. */
+const withoutOrders = remembered((roles: Readonly<Record<string, RoleSpec>>) =>
+  Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),
+);
 const withoutRevision = remembered(({ revision: _, ...access }: AccessSpec) => access);
 const withoutSince = remembered(({ since: _, ...item }: { readonly since: number }) => item);
 const withoutSinces = remembered((items: Readonly<Record<string, { readonly since: number }>>) =>

@@ -130,3 +130,11 @@ test("after a promotion with a loss, differences from the declarations are only 
   );
   expect(promoted.restorePause?.epoch).toBe(promoted.reign?.epoch as Epoch);
 });
+
+test("a command's drop of a role ends its declaration on the other site, and is not copied there", () => {
+  const before = declared({ ...first, featureLevel: 8 }, { roles: { app: {}, gone: {} } });
+  const writer = declared(before, { roles: { gone: { isAbsent: true, isOnce: true } } });
+  const copy = mirrored(mirrored(second, before), writer);
+  expect(Object.keys(copy.spec.declared?.roles ?? {})).toEqual(["app"]);
+  expect(mirrorHashOf(copy)).toBe(mirrorHashOf(writer));
+});
