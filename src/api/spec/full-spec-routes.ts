@@ -3,7 +3,7 @@ import { type Static, t } from "elysia";
 import { READ_ORIGIN } from "../../cluster/members/calls.ts";
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
 import { turnedAccess } from "../../cluster/site/mirror.ts";
-import { hiddenIn, MASK } from "../../cluster/spec/secrets.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
@@ -13,6 +13,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { describeTags } from "../members/members-section.ts";
+import { hiddenInExport } from "../parameters/hidden-from.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
 
 const texts = (description: string) => t.Array(t.String(), { description });
@@ -59,15 +60,15 @@ export const fullSpecRoutes = [
     group: "spec",
     summary: "Show everything needed to rebuild the cluster",
     description:
-      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets, commands and connection strings are masked for every scope. With a link, the pg_hba.conf rules are those of the primary cluster.",
+      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked for every scope, and only `admin` gets the commands and connection strings that seem to hold none. With a link, the pg_hba.conf rules are those of the primary cluster.",
     answers: { 200: FullSpecSchema },
-    async show({ ports, snapshot, state }) {
+    async show({ ports, snapshot, state, caller }) {
       const origin = await originOf(ports, snapshot);
       return {
         name: state.name,
         spec: {
           members: describeTags(state),
-          ...describeSpec(state, asWriterHas(state), hiddenIn(state)),
+          ...describeSpec(state, asWriterHas(state), hiddenInExport({ caller, state })),
         },
         initialize: origin && {
           encoding: origin.encoding,
