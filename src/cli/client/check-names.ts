@@ -63,6 +63,8 @@ export async function checkNames(
   const isDoubtful = found.some(({ use }) => use === "need" || use === "change");
   if (isDoubtful && options.yes !== true && ports.terminal.isInteractive)
     await askIfMeant(ports, words.trimEnd());
+  // After a refusal, standard error must have nothing but the JSON document.
+  else if (options.output === "json") ports.tellOnSuccess?.(words);
   else ports.terminal.err(words);
   return all[0] && names?.[all[0][1]]?.includes(all[0][2]);
 }

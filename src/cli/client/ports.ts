@@ -22,6 +22,8 @@ export interface CliPorts {
   readerGone(): AbortSignal;
   /** Told of each change that the command makes. `runCommandLine` supplies it, for the exit code. */
   readonly onChange?: () => void;
+  /** Keeps words for standard error until the command has succeeded. `runCommandLine` supplies it. */
+  readonly tellOnSuccess?: (words: string) => void;
   /** A new UUID, for an Idempotency-Key. */
   newId(): string;
   /** Path of the API's Unix socket, from a member's configuration file. */

@@ -20,11 +20,13 @@ export async function runCommandLine(
   const onChange = () => {
     hasChanged = true;
   };
-  const program = create({ ...ports, onChange }, (code) => {
+  const kept: string[] = [];
+  const program = create({ ...ports, onChange, tellOnSuccess: (words) => kept.push(words) }, (code) => {
     exitCode = code;
   });
   try {
     await program.parseAsync([...argv], { from: "user" });
+    for (const words of kept) ports.terminal.err(words);
     return exitCode;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;

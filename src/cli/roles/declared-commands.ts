@@ -120,7 +120,8 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const existed = await checkNames(ports, client, options, ["tell", noun, name]);
-      await (noun === "database" ? askFirst : warnFirst)(ports, options, kind.dropWarning(name));
+      const destroysData = noun === "database" && existed !== false;
+      await (destroysData ? askFirst : warnFirst)(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
       const read = () => kind.read(client, name);
       const shown = options.wait ? await awaitDeclared(ports, noun, read) : await read();
@@ -171,7 +172,8 @@ function renderOne<One extends Item, Many extends Items>(
 ): string {
   const declared = kind.summaryOf(one);
   if (declared === ABSENT && one.state === "in-force") {
-    const fact = existed ? "is dropped" : `does not exist${existed === false ? ": nothing was dropped" : ""}`;
+    const before = existed === false ? ": nothing was dropped" : " now";
+    const fact = existed ? "is dropped" : `does not exist${before}`;
     const later = ` A later role of this name is dropped too, until you run 'guacamole role forget'.`;
     return `${one.name} ${fact}.${isKeptAbsent(kind, one) ? later : ""}\n`;
   }

@@ -268,7 +268,10 @@ class Site {
   requireForm(withSections: boolean): void {
     const [empty, ...moreEmpty] = this.#empties
       .slice(0, FLAWS_SHOWN)
-      .map((path) => `${this.#at([path])}: ${path.join(".")} has no value, which would remove it`);
+      .map(
+        (path) =>
+          `${this.#at([path])}: ${path.join(".")} has no value, which YAML reads as null, the order to remove it`,
+      );
     if (empty !== undefined) throw new CliError(EXIT.refused, empty, NOT_EMPTY, null, moreEmpty);
     const { initialize, follow } = this.#unread;
     const checked = withSections ? this.#unread : { initialize, follow };

@@ -22,7 +22,7 @@ const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among a
   while with would write you zero`;
 /** The places where PostgreSQL names an object without quotes, or gives a number that is not from a row. */
 const PHRASES = [
-  String.raw`(?:denied for|owner of) \w+ [\w$]+`,
+  String.raw`(?:denied for|owner of) (?:table|view|sequence|function|schema|database|type|index|extension) [\w$]+`,
   String.raw`(?:syntax for type|value for enum|long for type|range for type) [\w ]+(?:\([\d,]+\))?(?:: )?`,
   String.raw`(?:PL/pgSQL )?function [\w.$]+\([\w ,.[\]]*\)|PL/pgSQL function inline_code_block|at RAISE`,
   String.raw`^operator does not exist: [\w ]+ [^\w\s]+ [\w ]+|^Key \([\w", ]+\)=|^COPY [\w$]+, line \d+(?:, column [\w$]+)?`,

@@ -157,3 +157,10 @@ test("until the upgrade is finished a drop lasts as earlier releases have it, an
   expect((await run("role drop contractor")).out).toContain("guacamole role forget");
   expect(roleOf("contractor")).not.toHaveProperty("isOnce");
 });
+
+test("with JSON as output, a name is told of after a success, and a refusal is nothing but JSON", async () => {
+  const hint = expect.stringContaining(wording("did-you-mean-name", "contractor"));
+  expect(await run("role drop contracter -o json")).toMatchObject({ code: 0, err: hint });
+  const refused = await run("role set postgres --member-of raeders -o json");
+  expect([refused.code, JSON.parse(refused.err).detail]).toEqual([3, expect.any(String)]);
+});

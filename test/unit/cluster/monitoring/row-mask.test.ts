@@ -41,6 +41,7 @@ describe.each([
   ['duplicate key value violates unique constraint "users_pkey"', null],
   ['column "mail" does not exist at character 8', null],
   ["permission denied for table orders", null],
+  ["permission denied for user hush", "permission denied for ***"],
   ["canceling statement due to lock timeout", null],
   ["could not serialize access due to concurrent update", null],
   ['could not extend file "base/5/1": No space left on device', null],
