@@ -1,5 +1,6 @@
 /** Backups in a repository of pgBackRest, which copies the primary. */
-import { basename } from "node:path";
+import { readdir, rm } from "node:fs/promises";
+import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
 import {
@@ -122,13 +123,7 @@ function tablespacesOf(dataDirectory: string): readonly string[] {
 }
 
 /** The options with which pgBackRest reaches this host's server. */
-function connectionOf({
-  paths,
-  server,
-}: {
-  readonly paths: BackupJob["paths"];
-  readonly server: Pick<BackupJob["server"], "socketDirectory" | "port">;
-}): readonly string[] {
+function connectionOf({ paths, server }: BackupJob): readonly string[] {
   return [
     `--pg1-path=${paths.dataDirectory}`,
     `--pg1-socket-path=${server.socketDirectory}`,
@@ -209,9 +204,9 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
   if (!ran.ok && ran.error.exitCode === ON_OTHER_HOST.exitCode)
     throw new Error(`${ran.error.message}: ${ON_OTHER_HOST.why}`);
   if (!ran.ok && said.label === undefined) {
-    if (said.startMs !== undefined)
-      await removeBroken(tool, paths.dataDirectory, fromMs, said.startMs).catch((error: unknown) =>
-        log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
+    if (said.directory !== undefined && said.startMs !== undefined)
+      await removeBroken(join(said.directory, "backup", tool.stanza), fromMs, said.startMs).catch(
+        (error: unknown) => log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
       );
     // pgBackRest says only that WAL has not arrived there.
     if (said.directory !== undefined) await requireWritable(said.directory);
@@ -251,23 +246,16 @@ async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: str
 }
 
 /**
- * pgBackRest leaves the files of a broken backup until the next one, and the archive may need their room. It tells the label only at the end,
- * but makes it of the time just before it has PostgreSQL start the backup. A later one may be a new primary's, and one with a manifest is whole.
+ * pgBackRest leaves the files of a broken backup until the next one, and has no public command that removes them. On a disk of this host the
+ * archive may need their room. pgBackRest tells the label only at the end, but makes it of the time just before it has PostgreSQL start the
+ * backup. A later one may be a new primary's, and one with a manifest is whole.
  */
-async function removeBroken(
-  tool: PgBackRest,
-  dataDirectory: string,
-  fromMs: number,
-  startMs: number,
-): Promise<void> {
-  const run = async (...args: readonly string[]) =>
-    (await ask(pgbackrestCommand(tool, ...logOptions("off"), ...args), dataDirectory)).split("\n");
-  const backups = `backup/${tool.stanza}`;
-  for (const label of await run("repo-ls", backups)) {
+async function removeBroken(backups: string, fromMs: number, startMs: number): Promise<void> {
+  for (const label of await readdir(backups)) {
     const atMs = beginOfLabel(label);
     if (atMs === null || atMs <= fromMs - SECOND_MS || atMs > startMs + SECOND_MS) continue;
-    if (!(await run("repo-ls", `${backups}/${label}`)).includes("backup.manifest"))
-      await run("--recurse", "repo-rm", `${backups}/${label}`);
+    const backup = join(backups, label);
+    if (!(await readdir(backup)).includes("backup.manifest")) await rm(backup, { recursive: true });
   }
 }
 
