@@ -42,8 +42,8 @@ export async function hostsOf(
 }
 
 /**
- * Each host that may become primary writes a file into its archive, the writing site looks for them in its own, and they are removed. Only
- * that shows whether two archives are one: equal paths may lead to different storage, and different ones to the same.
+ * Each host that may become primary writes a file into its archive, the writing site looks for them in its own, and they are removed where
+ * that is possible. Only that shows whether two archives are one: equal paths may lead to different storage, and different ones to the same.
  *
  * @param seek asks the writing site. Null: there is none.
  */

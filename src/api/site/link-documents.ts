@@ -144,8 +144,9 @@ const site = t.Object({
 
 const trialFiles = t.Object({ ids: t.Array(word, { maxItems: 200 }), nonce: word });
 const said = t.String({ maxLength: 8_000 });
+const flag = t.Optional(t.Boolean());
 const sought = {
-  sought: t.Optional(t.Object({ hasFile: t.Optional(t.Boolean()), isEncrypted: t.Optional(t.Boolean()) })),
+  sought: t.Optional(t.Object({ hasFile: flag, usesPush: flag, isEncrypted: flag })),
   whyNotSought: t.Optional(said),
 };
 const limits = t.Record(t.String(), count, { maxProperties: 20 });

@@ -37,7 +37,7 @@ export interface Verdict {
 
 /**
  * The files that the hosts of a following site write into their archive for the time of a trial, and that the writing site looks for in its
- * own. Each host has one name, so the next trial removes what an interrupted one has left. No restore asks for such a name.
+ * own. Each host has one name, so the next trial replaces what an earlier one has left. No restore asks for such a name.
  */
 export interface TrialFiles {
   /** Those of the members. */
@@ -56,6 +56,8 @@ export interface StorageTrial {
   readonly backups?: Verdict;
   /** After `write`: its file is in the archive. After `seek`: one of the files is. */
   readonly hasFile?: boolean;
+  /** After `write`: the file went through pgBackRest's `archive-push`. After `seek`: it knows such files, as releases before 0.6.0 do not. */
+  readonly usesPush?: boolean;
   /** Of pgBackRest's repositories. Absent: none was read. */
   readonly isEncrypted?: boolean;
 }

@@ -102,18 +102,25 @@ function archive(view: TrialView): Line {
 }
 
 function separateArchive(view: TrialView): Line {
-  const { theirs } = view.storage;
-  if (theirs === null) return null;
-  const [own, other] = [view.state.name, writerOf(view)];
+  const { state, storage, needs } = view;
+  const { theirs } = storage;
+  const [own, other] = [state.name, writerOf(view)];
+  const tried = [...storage.hosts.values()].flatMap((each) => (each.ok ? each.value : []));
   const untried = (why: string): Line => ({
     state: "untried",
     text: `It is not known whether ${own} and ${other} share an archive: ${why}.`,
   });
-  if (!theirs.ok) return untried(theirs.error);
-  if (theirs.value.hasFile === true) return lacks(sharedArchive(own, other));
-  if (theirs.value.hasFile === false)
-    return { state: "ready", text: `${other} does not find in its archive what ${own} writes into its own.` };
-  return view.needs?.hasArchive === true ? untried(`${other} has an archive_command of your own`) : null;
+  if (state.link == null)
+    return tried.some((each) => each.archive !== undefined) ? untried("the source is no linked site") : null;
+  if (theirs?.ok === false) return untried(theirs.error);
+  if (theirs?.value.hasFile === true) return lacks(sharedArchive(own, other));
+  if (theirs?.value.hasFile === false)
+    return theirs.value.usesPush !== true && tried.some((each) => each.usesPush === true)
+      ? untried(`${other} runs a release before 0.6.0, which cannot find the test file`)
+      : { state: "ready", text: `${other} does not find in its archive what ${own} writes into its own.` };
+  const why =
+    theirs === null ? `${own} could write no test file` : `${other} has an archive_command of your own`;
+  return needs?.hasArchive === true ? untried(why) : null;
 }
 
 /** Sentences, with the way out. */

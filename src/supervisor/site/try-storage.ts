@@ -2,7 +2,7 @@
  * Tries the archive and the place for backups as a primary would use them, with a small file that is no WAL. Storage may hang, so nothing
  * synchronous touches it.
  */
-import { open, readdir, readFile, rm, stat } from "node:fs/promises";
+import { open, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
@@ -16,7 +16,6 @@ import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { foreignSegmentAmong } from "../../postgres/backup/directory-archive.ts";
 import {
   areEncrypted,
-  infoCommand,
   logOptions,
   pgbackrestCommand,
   shellCommand,
@@ -42,6 +41,12 @@ const unanswered = new Set<string>();
 /** By data directory: where the file of the last trial is. The server may have stopped since, or got another archive. */
 const writtenTo = new Map<string, ArchivePlace>();
 
+/**
+ * The host's file may have options for PostgreSQL's archiver. With them `archive-push` would look for the file in a queue of WAL, or read a data
+ * directory that a new site does not have yet.
+ */
+const PUSH_ONE_FILE = ["--no-archive-async", "--reset-archive-push-queue-max", "--reset-pg1-path"];
+
 /** Answers the message `try-storage`. @throws {Error} if `seek` or `remove` fails. */
 export async function tryStorage(
   parts: Pick<Parts, "paths" | "clock">,
@@ -55,7 +60,8 @@ export async function tryStorage(
   if (step === "seek") return place === null ? {} : trial.inTime(place, () => trial.seek(place));
   if (step === "remove") {
     const last = writtenTo.get(parts.paths.dataDirectory);
-    if (last !== undefined) await trial.inTime(last, () => trial.remove(last));
+    // pgBackRest has no public command that removes a file, so the next trial overwrites it.
+    if (last?.kind === "directory") await trial.inTime(last, () => trial.removeFrom(last.directory));
     return {};
   }
   if (place !== null) writtenTo.set(parts.paths.dataDirectory, place);
@@ -71,13 +77,15 @@ export async function tryStorage(
 }
 
 class Trial {
-  readonly found: { hasFile?: boolean; isEncrypted?: boolean } = {};
-  readonly #parts: Pick<Parts, "paths" | "clock">;
+  readonly found: { hasFile?: boolean; usesPush?: boolean; isEncrypted?: boolean } = {};
+  readonly #paths: Parts["paths"];
+  readonly #clock: Parts["clock"];
   readonly #request: Request;
   readonly #names: readonly string[];
 
-  constructor(parts: Pick<Parts, "paths" | "clock">, request: Request) {
-    this.#parts = parts;
+  constructor({ paths, clock }: Pick<Parts, "paths" | "clock">, request: Request) {
+    this.#paths = paths;
+    this.#clock = clock;
     this.#request = request;
     this.#names = request.ids.map((id) => `.guacamole-trial-${id.replaceAll(/[^\w-]/g, "")}`);
   }
@@ -87,7 +95,7 @@ class Trial {
     if (unanswered.has(what)) throw new DeadlineExceeded(what, STORAGE_MS);
     const begun = work();
     try {
-      return await within(begun, STORAGE_MS, { clock: this.#parts.clock, what });
+      return await within(begun, STORAGE_MS, { clock: this.#clock, what });
     } catch (error) {
       if (error instanceof DeadlineExceeded) {
         unanswered.add(what);
@@ -109,7 +117,7 @@ class Trial {
   async write(place: ArchivePlace, isArchive: boolean): Promise<void> {
     if (place.kind === "pgbackrest") return this.#writeStanza(place, isArchive);
     const [{ directory, isManaged }, { system }] = [place, this.#request];
-    const why = isManaged ? await whyNoArchiveIn(directory, this.#parts.paths.dataDirectory) : null;
+    const why = isManaged ? await whyNoArchiveIn(directory, this.#paths.dataDirectory) : null;
     if (why !== null) throw new Error(why);
     const names = (await readdir(directory)).filter((name) => !this.#names.includes(name));
     if (
@@ -133,17 +141,26 @@ class Trial {
     }
   }
 
-  /** A stanza that is missing gets no file: `stanza-create` refuses a directory that is not empty. */
+  /** pgBackRest gets the file as it gets a history file from PostgreSQL, and stores it in every repository. */
   async #writeStanza(tool: PgBackRest, isArchive: boolean): Promise<void> {
     const { system, nonce, archiveCommand } = this.#request;
-    for (const each of await this.#requireStanza(tool)) {
-      for (const path of this.#pathsIn(tool)) await this.#run(each, ["--raw", "repo-put", path], nonce);
-      this.found.hasFile = true;
+    await this.#requireStanza(tool);
+    for (const name of this.#names) {
+      await using file = this.#ownFile(name);
+      await writeFile(file.path, nonce);
+      await this.#run({ ...tool, repository: null }, ...PUSH_ONE_FILE, "archive-push", file.path);
     }
+    Object.assign(this.found, { hasFile: true, usesPush: true });
     if (!isArchive || system === undefined || toolInCommand(archiveCommand) !== null) return;
     // A command that somebody wrote takes pg1-path from pgBackRest's file, and so does this one.
-    const target = join(this.#parts.paths.stateDirectory, NO_WAL);
-    await this.#run(tool, ["archive-get", NO_WAL, target]);
+    await this.#run(tool, "archive-get", NO_WAL, join(this.#paths.stateDirectory, NO_WAL));
+  }
+
+  /** The file that pgBackRest reads or writes on this host. PostgreSQL promises an archive names of letters, digits and dots. */
+  #ownFile(trialName: string) {
+    const name = trialName.replaceAll(/[_-]/g, ".");
+    const path = join(this.#paths.stateDirectory, name);
+    return { name, path, [Symbol.asyncDispose]: () => rm(path, { force: true }) };
   }
 
   async seek(place: ArchivePlace): Promise<StorageTrial> {
@@ -152,40 +169,39 @@ class Trial {
       for (const name of this.#names)
         contents.push(await unlessMissing(readFile(join(place.directory, name), "utf8")));
     else
-      for (const each of await this.#withStanza(place))
-        for (const path of this.#pathsIn(place))
-          contents.push(await this.#run(each, ["--raw", "--ignore-missing", "repo-get", path]));
-    return { ...this.found, hasFile: contents.includes(this.#request.nonce) };
+      for (const { key, system } of await this.#stanzas(place))
+        for (const name of system === null ? [] : this.#names)
+          contents.push(...(await this.#fetch({ ...place, repository: key }, name)));
+    return { ...this.found, hasFile: contents.includes(this.#request.nonce), usesPush: true };
   }
 
-  async remove(place: ArchivePlace): Promise<void> {
-    if (place.kind === "directory") return this.#removeFrom(place.directory);
-    for (const each of await this.#withStanza(place))
-      for (const path of this.#pathsIn(place))
-        await this.#run(each, ["repo-rm", path]).catch(unlessOnOtherHost);
+  /** @returns what one repository has in both places of such a file. */
+  async #fetch(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
+    await using file = this.#ownFile(name);
+    await this.#run(tool, `--pg1-path=${this.#paths.dataDirectory}`, "archive-get", file.name, file.path);
+    // Releases before 0.6.0 put the file beside the stanza's info file, and do not encrypt it.
+    const asItIs = [`--repo${tool.repository}-cipher-type=none`, "--ignore-missing"];
+    const old = await this.#run(tool, ...asItIs, "repo-get", `archive/${tool.stanza}/${name}`);
+    return [await unlessMissing(readFile(file.path, "utf8")), old];
   }
 
-  async #removeFrom(directory: string): Promise<void> {
+  async removeFrom(directory: string): Promise<void> {
     for (const name of this.#names) await rm(join(directory, name), { force: true });
   }
 
   /** It could only be tried with WAL, and a standby's WAL in the archive would mislead a restore. */
   async ownCommand(): Promise<Verdict> {
     const program = firstProgramOf(this.#request.archiveCommand);
-    const ran =
-      program === null
-        ? null
-        : await runProgram({
-            command: ["/bin/sh", "-c", 'command -v "$1"', "sh", program],
-            directory: this.#parts.paths.dataDirectory,
-            environment: { PATH: pathOfServer(this.#parts.paths.dataDirectory) },
-            deadlineMs: STORAGE_MS,
-          });
-    if (ran?.ok === false && ran.error.exitCode !== undefined)
-      return {
-        state: "lacking",
-        why: `archive_command begins with ${program}, which PostgreSQL does not find`,
-      };
+    if (program !== null) {
+      const ran = await runProgram({
+        command: ["/bin/sh", "-c", 'command -v "$1"', "sh", program],
+        directory: this.#paths.dataDirectory,
+        environment: { PATH: pathOfServer(this.#paths.dataDirectory) },
+        deadlineMs: STORAGE_MS,
+      });
+      const why = `archive_command begins with ${program}, which PostgreSQL does not find`;
+      if (!ran.ok && ran.error.exitCode !== undefined) return { state: "lacking", why };
+    }
     return {
       state: "untried",
       why: "its archive_command or archive_library is one of your own, which only a primary can run",
@@ -194,14 +210,13 @@ class Trial {
 
   /** @param written the verdict on `place`. */
   async backups(tool: BackupTool, place: ArchivePlace | null, written: Verdict | null): Promise<Verdict> {
-    const { paths } = this.#parts;
     if (tool.kind === "pg_basebackup")
       return this.judged(tool, async () => {
-        await requireMounted(paths.backupMountFile, tool.directory);
+        await requireMounted(this.#paths.backupMountFile, tool.directory);
         await this.#writeInto(tool.directory);
         // In the archive it stays until the other site has looked.
         if (place?.kind !== "directory" || place.directory !== tool.directory)
-          await this.#removeFrom(tool.directory);
+          await this.removeFrom(tool.directory);
       });
     if (
       place?.kind !== "pgbackrest" ||
@@ -215,32 +230,29 @@ class Trial {
       };
     if (written.state !== "ready") return written;
     return this.judged(tool, async () => {
-      const why = await whyUnable(tool, paths.dataDirectory);
+      const why = await whyUnable(tool, this.#paths.dataDirectory);
       if (why !== null) throw new Error(why);
       if (place.program !== tool.program || place.configFile !== tool.configFile)
         await this.#requireStanza(tool);
     });
   }
 
-  #pathsIn({ stanza }: PgBackRest): readonly string[] {
-    return this.#names.map((name) => `archive/${stanza}/${name}`);
-  }
-
+  /** @throws {Error} if a repository cannot be read. */
   async #stanzas(tool: PgBackRest) {
-    const output = await this.#output(infoCommand({ ...tool, repository: null }));
+    const output = await this.#run({ ...tool, repository: null }, "--output=json", "info");
     const stanzas = stanzasInInfo(tool, output);
+    for (const { problem } of stanzas) if (problem !== undefined) throw new Error(problem);
     if (stanzas.every(({ system }) => system !== null)) this.found.isEncrypted = areEncrypted(tool, output);
     return stanzas;
   }
 
-  /** @returns the tool for each repository. @throws {Error} unless all of them take this cluster's WAL. */
-  async #requireStanza(tool: PgBackRest): Promise<readonly PgBackRest[]> {
-    const offline = [`--pg1-path=${this.#parts.paths.dataDirectory}`, "--no-online"];
+  /** @throws {Error} unless all repositories take this cluster's WAL. */
+  async #requireStanza(tool: PgBackRest): Promise<void> {
+    const offline = [`--pg1-path=${this.#paths.dataDirectory}`, "--no-online"];
     const create = shellCommand(
       pgbackrestCommand({ ...tool, repository: null }, ...offline, "stanza-create"),
     );
-    return (await this.#stanzas(tool)).map(({ key, system, problem }) => {
-      if (problem !== undefined) throw new Error(problem);
+    for (const { key, system } of await this.#stanzas(tool)) {
       if (system === null)
         throw new Error(
           `pgBackRest's repository ${key} has no stanza ${tool.stanza}. Mount it, or if it is a new one, run this as PostgreSQL's system user: ${create}`,
@@ -249,28 +261,14 @@ class Trial {
         throw new Error(
           `the stanza ${tool.stanza} in pgBackRest's repository ${key} is of another cluster, or of another major`,
         );
-      return { ...tool, repository: key };
-    });
+    }
   }
 
-  /** @throws {Error} if a repository cannot be read: it may have the files. */
-  async #withStanza(tool: PgBackRest): Promise<readonly PgBackRest[]> {
-    return (await this.#stanzas(tool)).flatMap(({ key, system, problem }) => {
-      if (problem !== undefined) throw new Error(problem);
-      return system === null ? [] : [{ ...tool, repository: key }];
-    });
-  }
-
-  #run(tool: PgBackRest, words: readonly string[], input?: string): Promise<string> {
-    return this.#output(pgbackrestCommand(tool, ...logOptions("off"), ...words), input);
-  }
-
-  async #output(command: readonly string[], input?: string): Promise<string> {
-    const { dataDirectory } = this.#parts.paths;
+  async #run(tool: PgBackRest, ...words: readonly string[]): Promise<string> {
+    const { dataDirectory } = this.#paths;
     const ran = await runProgram({
-      command,
+      command: pgbackrestCommand(tool, ...logOptions("off"), ...words),
       environment: { ...serverEnvironment(process.env, dataDirectory), PATH: pathOfServer(dataDirectory) },
-      ...(input === undefined ? {} : { input }),
       keepsAllOutput: true,
       deadlineMs: STORAGE_MS,
     });
@@ -279,11 +277,6 @@ class Trial {
     if (ran.error.exitCode === 1 && ran.error.stderr.trim() === "") return "";
     throw new Error(withoutHeaders(ran.error.message));
   }
-}
-
-/** `repo-rm` fails an assertion where the repository has a host of its own (seen in 2.45 and 2.55). The next trial writes the same name. */
-function unlessOnOtherHost(error: unknown): void {
-  if (!messageOf(error).includes("option 'compress-level-network' is not valid")) throw error;
 }
 
 function nameOf(place: ArchivePlace | BackupTool): string {

@@ -99,7 +99,7 @@ describeStory(
       "is not ready with a repository that it can only read, and may be promoted all the same",
       async (sites) => {
         const { second } = sites;
-        const stanza = join(repositoryOf(second), "archive", "orders");
+        const stanza = join(repositoryOf(second), "archive", "orders", `${DEBIANS?.major}-1`);
         chmodSync(stanza, 0o500);
         expect(await dryRun(sites)).toContain("Permission denied");
         await untilBothSay(sites, "lacking", "Permission denied");
@@ -115,7 +115,6 @@ describeStory(
       const { exitCode, stderr } = await sites.first.run("site", "handover", "--yes");
       expect([exitCode, stderr]).toEqual([3, expect.stringContaining(wording("share-archive"))]);
       await untilBothSay(sites, "lacking", wording("share-archive"));
-      await sites.until("the trial is over", async () => !filesOf(sites.first).join().includes("trial"));
       useOwn(sites.second);
       expect(await dryRun(sites)).toContain(wording("take-over", wording("link-commands-is-ready-to")));
     });
@@ -144,7 +143,7 @@ describeStory(
       },
     );
 
-    part("archives after the handover, and has left no file of a trial", async (sites) => {
+    part("archives after the handover, and has left one test file for each host", async (sites) => {
       const { first, second } = sites;
       await first.command("site", "handover", "--yes");
       expect(await sites.untilSettled()).toBe(second);
@@ -153,7 +152,7 @@ describeStory(
       const wal = await second.sql(primary, "select pg_walfile_name(pg_switch_wal())");
       await second.until(`${wal} is archived`, async () => filesOf(second).join().includes(wal));
       await untilBothSay(sites, "ready", "");
-      await sites.until("no trial runs", async () => !sites.sites.flatMap(filesOf).join().includes("trial"));
+      expect(filesOf(second).filter((name) => /trial(?!.*tmp$)/.test(name))).toHaveLength(2);
     });
   },
   PGBACKREST.refusal,

@@ -26,6 +26,7 @@ const NEEDS: HandoverNeeds = {
 };
 const VALID = { memberEndsAtMs: 9, apiEndsAtMs: 9, authorityEndsAtMs: 9, problems: [] };
 const TAKEN = { state: "ready", why: "it has taken a file" } as const;
+const PUSHED = { archive: TAKEN, hasFile: true, usesPush: true };
 
 interface Given {
   readonly needs?: Partial<HandoverNeeds>;
@@ -98,7 +99,7 @@ test.each<[string, Given]>([
 });
 
 test.each<[string, Given]>([
-  [wording("none-is-in-force"), { needs: { hasArchive: true } }],
+  [wording("none-is-in-force"), { needs: { hasArchive: true }, theirs: ok({ hasFile: false }) }],
   ["on m1, m2, m3: no stanza", { storage: { archive: { state: "lacking", why: "no stanza" } } }],
   [wording("share-archive"), { storage: { archive: TAKEN }, theirs: ok({ hasFile: true }) }],
   [wording("no-schedule-of-backups"), { needs: { hasSchedule: true } }],
@@ -159,6 +160,24 @@ test("what was not tried, or long ago, is never ready", () => {
   ];
   for (const each of untried) expect([each.state, doubtsIn(each).length]).toEqual(["untried", 1]);
   expect(JSON.stringify(untried)).not.toContain("u001b");
+});
+
+test.each<[string, Given, string]>([
+  ["no file was written", { storage: { archive: { state: "lacking", why: "no stanza" } } }, "untried"],
+  [
+    "the source is no linked site",
+    { storage: { archive: TAKEN }, state: { ...second, link: null } },
+    "untried",
+  ],
+  ["the writer is too old to find the file", { storage: PUSHED, theirs: ok({ hasFile: false }) }, "untried"],
+  [
+    "the writer could have found it",
+    { storage: PUSHED, theirs: ok({ hasFile: false, usesPush: true }) },
+    "ready",
+  ],
+])("the check for a shared archive has its line if %s", (_, given, state) => {
+  const checks = checksOf(viewOf({ needs: { hasArchive: true }, ...given }));
+  expect(checks.find(({ subject }) => subject === "separate-archive")?.state).toBe(state as never);
 });
 
 test("a member that the leader has found unable to archive ranks behind the others", () => {
