@@ -60,6 +60,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       expect(await failToRestore(story, moment, options)).toMatch(
         /unable to restore to path .* because it contains files/,
       );
+    expect(await story.host("m1").succeed("guacamole", "restore", "status")).toContain(
+      "unable to restore to path",
+    );
     await customersOf(story).untilRows(null);
   });
 

@@ -41,6 +41,7 @@ function describeOther(
   const ended = reached === null ? "" : ` Recovery ended: ${reached}.`;
   const failed = problem === null ? "" : ` ${problem}.`;
   const hints = [
+    phase === "failed" ? "'guacamole restore status' shows what restore_command printed." : null,
     phase === "in-place"
       ? "If that is a mistake, put the right data back: it is tested again at each start."
       : null,

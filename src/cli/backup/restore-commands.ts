@@ -221,8 +221,12 @@ function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliErr
     `${member} could not recover the backup: ${problem}`,
     `The cluster is unchanged.${copyIn === undefined ? "" : ` 'guacamole restore forget ${member}' removes ${copyIn}.`}`,
     null,
-    (output?.trim().split("\n") ?? []).map((line) => `the command said: ${line}`),
+    saidIn(output),
   );
+}
+
+function saidIn(output: string | undefined): readonly string[] {
+  return (output?.trim().split("\n") ?? []).map((line) => `the command said: ${line}`);
 }
 
 const ONE_COPY =
@@ -280,12 +284,13 @@ function waitsOf({ writableReason, members, decision }: ClusterDocument): string
   ].join("; ");
 }
 
-function renderRestores(restores: readonly RestoreDocument[]): string {
-  if (restores.length === 0) return "No member reports a restore, or data that is kept from one.\n";
-  const rows = restores.map(({ member, phase, target }) => [member, phase, target]);
+function renderRestores(all: readonly RestoreDocument[]): string {
+  if (all.length === 0) return "No member reports a restore, or data that is kept from one.\n";
+  const rows = all.map(({ member, phase, target }) => [member, phase, target]);
   // Sentences and paths would make every row hundreds of columns wide.
-  const notes = restores.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn }) => [
+  const notes = all.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn, output }) => [
     ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
+    ...saidIn(output),
     ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
     ...(keptIn == null ? [] : [`The data that ${member} had before is in ${keptIn}.`]),
     ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),

@@ -73,6 +73,17 @@ export function shellCommand(words: readonly string[]): string {
   return words.map((word) => quoted(word).replaceAll("%p", "%''p")).join(" ");
 }
 
+const OWN_DIRECTORY = 'export PGBACKREST_PG1_PATH="$PWD"; ';
+const FIXED_PATH = / --pg1-path=(?:\/[^\s"'$`\\]*|"\/[^"$`]*")(?= )/g;
+
+/**
+ * A `restore_command` for the recovery of a copy. pgBackRest reads the control file in `pg1-path`, which its own file or the command sets to the
+ * member's data directory, and there may be no data.
+ */
+export function inOwnDirectory(command: string): string {
+  return OWN_DIRECTORY + command.replace(OWN_DIRECTORY, "").replaceAll(FIXED_PATH, "");
+}
+
 /** The host's file may have options for restores in place. They would write into the live WAL and tablespaces, or leave databases out. */
 const WHOLE_AND_APART = [
   "--no-delta",

@@ -4,6 +4,7 @@ import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
 import { writeDataFile } from "../data-files.ts";
 import { RAISING_LINE } from "./keep-query.ts";
+import { quoteSetting } from "./render-config.ts";
 
 /**
  * PostgreSQL reads `postgresql.auto.conf` (ALTER SYSTEM) after every other file, and nothing can change that. So parameters that
@@ -49,10 +50,11 @@ export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>)
   return found;
 }
 
-/** Whether the file sets a parameter. */
-export function hasInAutoConf(dataDirectory: string, name: string): boolean {
+/** Gives a parameter another value in a file that exists. */
+export function setInAutoConf(dataDirectory: string, name: string, value: string): void {
   const file = autoConfOf(dataDirectory);
-  return existsSync(file) && ownedSettingsIn(readFileSync(file, "utf8"), new Set([name])).length > 0;
+  const others = withoutOwnedSettings(readFileSync(file, "utf8"), new Set([name])).trimEnd();
+  writeDataFile(file, `${others}\n${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`, file);
 }
 
 /** The last value that the file gives a parameter. Null: it gives none in quotes. */

@@ -11,7 +11,7 @@ import type { LoneFindings, LonePlan, RestoreRequest } from "../../cluster/backu
 import type { Lineage } from "../../cluster/state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
-import { archiveInInfo } from "../../postgres/backup/pgbackrest.ts";
+import { archiveInInfo, inOwnDirectory } from "../../postgres/backup/pgbackrest.ts";
 import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
 import { archivedIn } from "../../postgres/backup/wal-directory.ts";
@@ -95,8 +95,7 @@ async function recoverToEnd(
   signal: AbortSignal,
 ): Promise<RecoveredCopy & LoneFindings> {
   const { restoreDirectory, stateDirectory } = options.paths;
-  // pgBackRest reads the control file of `pg1-path`, and this host has none there yet.
-  const restoreCommand = `export PGBACKREST_PG1_PATH="$PWD"; ${plan.restoreCommand}`;
+  const restoreCommand = inOwnDirectory(plan.restoreCommand);
   const archive = archiveBy({ ...plan, restoreCommand }, restoreDirectory, backup.walSegmentBytes, signal);
   const listedBefore = await newestListed(archive);
   const timelines = await timelinesIn(archive, backup.timeline, plan.takenTimeline);

@@ -21,11 +21,12 @@ import type {
 } from "../../cluster/backup/restore.ts";
 import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
+import { inOwnDirectory } from "../../postgres/backup/pgbackrest.ts";
 import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { controlOf } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
-import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
+import { setInAutoConf, valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import type { Other } from "../local-data.ts";
@@ -326,12 +327,16 @@ export class Restoring {
   /** Recovers it as a backup tool, or somebody's hand, has configured it. */
   #recoverFound(kept: Kept): void {
     const { restoreDirectory } = this.#paths;
-    const isConfigured = hasInAutoConf(restoreDirectory, "restore_command");
     const ofCluster = this.#parts.configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null;
-    const how = { target: null, restoreCommand: isConfigured ? null : ofCluster };
-    this.#begun(kept, (signal) =>
-      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept, signal),
-    );
+    this.#begun(kept, async (signal) => {
+      if (!isToRecover(restoreDirectory)) return this.#recovered(kept, signal);
+      const own = valueInAutoConf(restoreDirectory, "restore_command");
+      // The command stays in the backup's file, where a second attempt finds it.
+      if (own?.includes("archive-get"))
+        setInAutoConf(restoreDirectory, "restore_command", inOwnDirectory(own));
+      const restoreCommand = own === null && ofCluster ? inOwnDirectory(ofCluster) : null;
+      return this.#recover(kept, { target: null, restoreCommand }, signal);
+    });
   }
 
   #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
