@@ -15,7 +15,8 @@
 
     - name: Note whether it is ready
       ansible.builtin.set_fact:
-        guacamole_was_bare: "{{ '[Errno 2]' in guacamole_status.msg | default('') }}"
+        # Ansible gives a missing program the code ENOENT. The same exit code of guacamole comes with a start time.
+        guacamole_was_bare: "{{ guacamole_status.rc == 2 and guacamole_status.start is not defined }}"
         guacamole_was_member: "{{ guacamole_status.rc == 0 }}"
         guacamole_was_ready: "{{ guacamole_is_ready | bool }}"
         guacamole_cluster_name: "{{ guacamole_config.cluster.name | default('main') }}"
