@@ -1,10 +1,11 @@
 /** docs/ansible.md: the role, run over SSH from a fourth host against three bare ones. */
 import { expect } from "bun:test";
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync, readFileSync, realpathSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { type DebianPackage, makePackages } from "../support/hosts/debian-packages.ts";
+import { isWanted, NEWEST_ANSIBLE } from "../support/runner/newest-companions.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { regex, verbatim, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -58,14 +59,22 @@ const inTurns = (...steps: readonly string[]) => [
   ...["Wait m1", "Wait m2", "Wait m3"],
 ];
 
+/** The host from which Ansible runs. conda-forge's release works only under the path that it was installed at. */
+async function addAdmin(story: ManualHosts): Promise<DebianHost> {
+  const admin = story.addHostThatIsOff("admin", "10.0.0.9");
+  const newest = isWanted(NEWEST_ANSIBLE) ? realpathSync(join(ROOT, NEWEST_ANSIBLE.directory)) : null;
+  if (newest !== null) admin.mount(newest, newest);
+  await story.boot([admin]);
+  await admin.install("openssh-client", ...(newest === null ? ["ansible-core"] : []));
+  if (newest !== null) await admin.succeed("ln", "-s", join(newest, NEWEST_ANSIBLE.program), "/usr/bin/");
+  return admin;
+}
+
 describeManual(import.meta.path, { image: "bare" }, (part) => {
   part("a check of bare hosts tells of changes, and makes none", async (story) => {
     packages = await makePackages(story.directory);
-    const [admin] = await Promise.all([story.addHost("admin"), story.boot()]);
-    await Promise.all([
-      admin.install("ansible-core", "openssh-client"),
-      onEach(story, (host) => host.install("openssh-server", "python3-apt")),
-    ]);
+    const [admin] = await Promise.all([addAdmin(story), story.boot()]);
+    await onEach(story, (host) => host.install("openssh-server", "python3-apt"));
     await succeed(admin, "ssh-keygen -qN '' -t ed25519 -f ~/.ssh/id_ed25519");
     await succeed(admin, "ssh-keyscan m1 m2 m3 > ~/.ssh/known_hosts");
     for (const host of story.hosts)
@@ -80,7 +89,11 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     await page.run("secret", admin);
     [secret = ""] = /[0-9a-f]{64}/.exec(read(admin, "/root/group_vars/all.yml")) ?? [];
 
-    expect(changesIn(await play(story, "--check"))).toEqual([5, 5, 5]);
+    const checked = await play(story, "--check");
+    expect(changesIn(checked)).toEqual([5, 5, 5]);
+    // Bare hosts take no turns.
+    expect(checked).not.toMatch(/^included: \S*turn\.yml/m);
+    expect(checked).not.toContain("DEPRECATION WARNING");
     const made = ["/etc/guacamole", "/etc/postgresql-common", "/var/cache/guacamole.deb"];
     for (const host of story.hosts) expect((await host.run("ls", "-d", ...made)).stdout).toBe("");
   });

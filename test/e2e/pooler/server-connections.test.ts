@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
-import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
   APP,
   bringUpPooled,
@@ -150,6 +150,26 @@ describeLife(
           await life.command("config", "set", "timezone=Europe/Oslo");
           await untilAnswers(life, "SHOW timezone", "Europe/Oslo");
           for (let round = 0; round < 5; round += 1) await life.command("pooler", "reconnect");
+        });
+      },
+    );
+
+    part(
+      "a client's search_path outlasts its transaction only from PgBouncer 1.26 and PostgreSQL 18 on",
+      async (life) => {
+        const { stdout } = Bun.spawnSync([pgBouncerProgram(), "--version"]);
+        const isTaken = Number(/ 1\.(\d+)/.exec(stdout.toString())?.[1]) >= 26;
+        const isKept = isTaken && Number(await ask(life, "SHOW server_version_num")) >= 180_000;
+        expect(await ask(life, "SHOW search_path", { more: "options=-csearch_path=given" })).toContain(
+          isTaken ? "given" : "unsupported startup parameter",
+        );
+        await withClient(life, APP.database, async (client) => {
+          await client.ask("SET search_path = mine");
+          expect((await client.ask("SHOW search_path")) === "mine").toBe(isKept);
+          expect(await ask(life, "SHOW search_path")).not.toBe("mine");
+          // A dump begins with this statement.
+          await client.ask("SELECT set_config('search_path', '', false)");
+          expect(await client.ask("SELECT 'alive'")).toContain(isKept ? "invalid server parameter" : "alive");
         });
       },
     );

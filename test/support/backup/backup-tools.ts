@@ -7,7 +7,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment } from "../tested-binary.ts";
-import { LATER_PGBACKREST_DIRECTORY, wantsLaterPgBackRest } from "./later-pgbackrest.ts";
+import { wantedPgBackRest } from "./later-pgbackrest.ts";
 
 export interface BackupTool {
   readonly name: string;
@@ -51,9 +51,9 @@ export const DEBIANS = allMajors().find(({ binDirectory }) =>
   binDirectory.startsWith("/usr/lib/postgresql/"),
 );
 
-/** The machine's release must not pass for the later one, which the runner has put first in `PATH`. */
-const IS_MISSING =
-  PROGRAM === null || (wantsLaterPgBackRest(process.env) && !PROGRAM.includes(LATER_PGBACKREST_DIRECTORY));
+const WANTED = wantedPgBackRest(process.env);
+/** The machine's release must not pass for another one, which the runner has put first in `PATH`. */
+const IS_MISSING = PROGRAM === null || !PROGRAM.includes(WANTED ?? "");
 
 export const PGBACKREST: BackupTool = {
   name: "pgBackRest",
@@ -74,10 +74,8 @@ export const PGBACKREST: BackupTool = {
   },
 };
 
-/** The tools that a test tries in turn. A run with the later pgBackRest would learn nothing new from guacamole's own backups. */
-export const BACKUP_TOOLS: readonly BackupTool[] = wantsLaterPgBackRest(process.env)
-  ? [PGBACKREST]
-  : [OWN_BACKUPS, PGBACKREST];
+/** The tools that a test tries in turn. A run with another pgBackRest would learn nothing new from guacamole's own backups. */
+export const BACKUP_TOOLS: readonly BackupTool[] = WANTED === null ? [OWN_BACKUPS, PGBACKREST] : [PGBACKREST];
 
 const otherPrograms = new WeakMap<LocalCluster, string>();
 

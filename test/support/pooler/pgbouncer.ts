@@ -5,21 +5,24 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fetchDebianProgram } from "../hosts/debian-program.ts";
+import { isWanted, NEWEST_PGBOUNCER } from "../runner/newest-companions.ts";
 import { ROOT } from "../source-tree.ts";
 
 /** Debian 13 has 1.24. Debian 12 has 1.18, which is too old. */
 export const SUITES = ["trixie", "bookworm"] as const;
-type Suite = (typeof SUITES)[number];
+type Suite = (typeof SUITES)[number] | "unstable";
+
+const TESTED: Suite = isWanted(NEWEST_PGBOUNCER) ? "unstable" : "trixie";
 
 /** Below the clone. It can be copied as a whole. */
-export const pgBouncerDirectory = (suite: Suite = "trixie"): string => `.tools/pgbouncer-${suite}`;
+export const pgBouncerDirectory = (suite: Suite = TESTED): string => `.tools/pgbouncer-${suite}`;
 
-export const pgBouncerProgram = (suite: Suite = "trixie"): string =>
+export const pgBouncerProgram = (suite: Suite = TESTED): string =>
   join(ROOT, pgBouncerDirectory(suite), "pgbouncer");
 
 /** Why the tests of the pooler cannot run. Null: they can. */
 export function whyNoPgBouncer(): string | null {
-  return SUITES.every((suite) => existsSync(pgBouncerProgram(suite)))
+  return [...SUITES, TESTED].every((suite) => existsSync(pgBouncerProgram(suite)))
     ? null
     : "there is no PgBouncer in .tools: root gets it with the package mmdebstrap";
 }

@@ -2,7 +2,7 @@
 
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { LATER_PGBACKREST_DIRECTORY, wantsLaterPgBackRest } from "../backup/later-pgbackrest.ts";
+import { wantedPgBackRest } from "../backup/later-pgbackrest.ts";
 import { HANG_MS, TEST_MS_MAX } from "../limits.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Enclose } from "./enclosure.ts";
@@ -73,8 +73,8 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
 }
 
 function pgBackRestIn({ directory }: Clone, run: TestRun): Readonly<Record<string, string>> {
-  if (!wantsLaterPgBackRest({ ...process.env, ...run.environment })) return {};
-  return { PATH: `${join(directory, LATER_PGBACKREST_DIRECTORY)}:${process.env["PATH"]}` };
+  const wanted = wantedPgBackRest({ ...process.env, ...run.environment });
+  return wanted === null ? {} : { PATH: `${join(directory, wanted)}:${process.env["PATH"]}` };
 }
 
 function binaryIn(clone: Clone): Readonly<Record<string, string>> {

@@ -19,6 +19,7 @@ import { binWithPgvector, fetchPgvector, PGVECTOR } from "../postgres/pgvector.t
 import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { removeAfterExit } from "./janitor.ts";
+import { NEWEST_ANSIBLE, NEWEST_PGBACKREST, NEWEST_PGBOUNCER } from "./newest-companions.ts";
 
 export interface Clone {
   readonly directory: string;
@@ -43,6 +44,7 @@ const LINKED: readonly string[] = [
   ".tools/micromamba",
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
+  NEWEST_ANSIBLE.directory,
   relative(ROOT, DEBIAN_BASE),
   relative(ROOT, STOCK_IMAGES),
 ];
@@ -76,6 +78,8 @@ export function openClone(): Clone {
     for (const path of [
       ...SUITES.map(pgBouncerDirectory),
       LATER_PGBACKREST_DIRECTORY,
+      NEWEST_PGBACKREST.directory,
+      NEWEST_PGBOUNCER.directory,
       relative(ROOT, PATRONI_DIRECTORY),
     ].filter((each) => existsSync(join(ROOT, each))))
       run(["cp", "-R", join(ROOT, path), join(directory, path)]);

@@ -169,7 +169,7 @@ const ALIKE_ON_EVERY_MAJOR = filesIn(
   POSTGRES,
   ...["host-jobs", "host-job-troubles", "host-shapes", "strangers", "concurrent-work", "newer-major"],
   ...["released-supervisor", "replaced-supervisor", "failover/hanging-disks", "failover/lease"],
-  ...["replication/clone-room", "status/kept-report"],
+  ...["replication/clone-room", "status/kept-report", "backup/storage-trial"],
 );
 
 /**
@@ -200,7 +200,19 @@ const WITH_LATER_PGBACKREST: Runs = [
   ...e2e("restore-ledger", "ready-site", "lost-cluster", "own-stanza", "retention", "backup-types"),
   ...e2e("clone-from-backup", "lost-wal-pgbackrest", "rehearsal-damage", "unsound-backups"),
   ...e2e("production-doctor", "container-logs"),
-  ...filesIn(POSTGRES, "backup/backup-troubles"),
+  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/storage-trial"),
+];
+
+/** Each command that guacamole gives to pgBackRest runs once, and the messages that it reads are provoked. */
+const WITH_NEWEST_PGBACKREST: Runs = [
+  ...e2e("backup-types", "own-stanza", "rehearsal-damage", "repository-host"),
+  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/storage-trial"),
+];
+
+/** A release of PgBouncer can differ in its settings, its console and its log, and in what it keeps of a client's session. */
+const WITH_NEWEST_PGBOUNCER: Runs = [
+  ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
+  ...e2e("server-connections", "pooled-failovers", "random-rules", "copies-and-cancels", "changed-modes"),
 ];
 
 /**
@@ -252,6 +264,8 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs", "drill"],
   ),
   "later-pgbackrest": using(LATER, WITH_LATER_PGBACKREST),
+  "newest-pgbackrest": using({ GUACAMOLE_TEST_PGBACKREST: "newest" }, WITH_NEWEST_PGBACKREST),
+  "newest-pgbouncer": using({ GUACAMOLE_TEST_PGBOUNCER: "newest" }, WITH_NEWEST_PGBOUNCER),
   // The part `images` backs up to S3 with the later pgBackRest.
   s3: [...e2e("s3", "repository-host"), ...using(LATER, e2e("repository-host"))],
   pooler: e2e(
@@ -291,6 +305,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   images: filesIn(PACKAGES, "image", "arm64"),
   shutdowns: [...filesIn(PACKAGES, "reboot"), ...e2e("orderly-end", "clean-stops", "container-logs")],
   ansible: filesIn(MANUAL, "ansible"),
+  "newest-ansible": using({ GUACAMOLE_TEST_ANSIBLE: "newest" }, filesIn(MANUAL, "ansible")),
   production: filesIn(MANUAL, "production", "three-hosts"),
   kubernetes: filesIn(PACKAGES, "kubernetes"),
   "helm-checks": filesIn(PACKAGES, "kubernetes-checks"),

@@ -27,6 +27,7 @@ import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { findEnclosure } from "./enclosure.ts";
 import { LongRun } from "./long-run.ts";
+import { COMPANIONS, fetchNewest, isWanted } from "./newest-companions.ts";
 import { openClone, ownClone } from "./open-clone.ts";
 import {
   fileByFile,
@@ -178,6 +179,9 @@ async function main(args: string[]): Promise<number> {
       fetchNewestPostgres();
       say(`GUACAMOLE_TEST_POSTGRES=newest is ${newestBuild()}`);
     });
+  for (const companion of COMPANIONS)
+    if (all.some((run) => isWanted(companion, { ...process.env, ...run.environment })))
+      prepare(() => say(fetchNewest(companion)));
   if (all.some(needsPatroni)) prepare(fetchPatroni);
   if (all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
