@@ -1,5 +1,5 @@
 /**
- * The evidence that a backup's data is bad, in the words of PostgreSQL and of pgBackRest 2.45 to 2.55. Only that marks a backup: an error
+ * The evidence that a backup's data is bad, in the words of PostgreSQL and of pgBackRest 2.45 to 2.60. Only that marks a backup: an error
  * that is not listed here may be of the storage, the network or the host, and fails one rehearsal.
  */
 import type { FaultKind } from "../../cluster/backup/job-records.ts";

@@ -271,7 +271,8 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     ...(system === undefined ? {} : { systemIdentifier: system["system-id"] }),
     type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
     ...(prior === null ? {} : { prior }),
-    command: restoreCommand(tool, label),
+    // guacamole decides whether a backup with damaged pages is used, and 2.60 would refuse it. Earlier releases fail on that option, but not on its variable.
+    command: `${told.error ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : ""}${restoreCommand(tool, label)}`,
     ...(stateKeys === undefined ? {} : { stateKeys }),
   };
   const noted = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
