@@ -6,7 +6,7 @@ guacamole_chooses_major: "{{ guacamole_postgres_major | string != '' and not gua
 guacamole_bin_dir: "{{ '/usr/lib/postgresql/' if guacamole_is_debian else '/usr/pgsql-' }}{{ guacamole_postgres_major }}/bin"
 guacamole_lacking: "{{ guacamole_search.stdout_lines | map('basename') | list }}"
 guacamole_needs_pgbouncer: >-
-  {{ 'pgbouncer' in guacamole_lacking and guacamole_config.pooler is mapping
+  {{ 'pgbouncer' in guacamole_lacking and guacamole_config.pooler | default(none) is mapping
      and guacamole_config.pooler.enabled | default(true) and guacamole_config.pooler.program is not defined }}
 guacamole_needs_pgbackrest: >-
   {{ 'pgbackrest' in guacamole_lacking and guacamole_config.backup.tool | default('') == 'pgbackrest'
