@@ -46,7 +46,9 @@ describe("the parts of the tests", () => {
       new Set(
         all.filter(
           (name) =>
-            !/^(packages|images|shutdowns|production|kube|helm-|manual-|newest-postgres|(newest-)?ansible)/.test(name),
+            !/^(packages|images|shutdowns|production|kube|helm-|manual-|newest-postgres|(newest-)?ansible)/.test(
+              name,
+            ),
         ),
       ),
     );

@@ -41,6 +41,12 @@ async function backupsOf(site: Site) {
   return (JSON.parse(await site.command("backup", "list", "-o", "json")) as BackupsDocument).backups;
 }
 
+/** A small backup may be complete before the warning that it is owed is seen. */
+async function untilOwedBackup(site: Site, count: number): Promise<void> {
+  await site.until(`${site.name} has ${count} backups`, async () => (await backupsOf(site)).length === count);
+  await untilWarned(site, "backup-outdated");
+}
+
 describeStory(
   "a stanza that only the spec names, with pgBackRest",
   () => new TwoSites(2, makeSite),
@@ -93,8 +99,7 @@ describeStory(
     part("it makes a full backup when it takes over, without a schedule", async (sites) => {
       const { first, second } = sites;
       await first.command("site", "handover", "--yes");
-      await untilWarned(second, "backup-outdated", wording("this-site-has-taken-over"));
-      await untilWarned(second, "backup-outdated");
+      await untilOwedBackup(second, 1);
       expect((await backupsOf(second)).map(({ type }) => type)).toEqual(["full"]);
       await second.seen("the present can be restored", ({ archive }) => archive?.restorable != null);
       await sites.untilSettled();
@@ -117,8 +122,7 @@ describeStory(
       const { first, second } = sites;
       await sites.untilSettled();
       await second.command("site", "handover", "--yes");
-      await untilWarned(first, "backup-outdated", wording("this-site-has-taken-over"));
-      await untilWarned(first, "backup-outdated");
+      await untilOwedBackup(first, 2);
       expect((await backupsOf(first)).map(({ type }) => type)).toEqual(["full", "full"]);
       await first.command("backup", "rehearse");
       await sites.untilSettled();

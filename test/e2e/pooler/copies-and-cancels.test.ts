@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
-import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { pgBouncerMinor, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
   APP,
   bringUpPooled,
@@ -71,7 +71,9 @@ describeLife(
         expect(Buffer.from(value ?? []).toString()).toBe("42\n");
         await life.command("switchover", "--yes");
         expect(await life.primary()).not.toBe(primary);
-        expect(await life.command("operation", "list", "--output", "json")).toMatch(
+        const operations = expect(await life.command("operation", "list", "--output", "json"));
+        // From 1.26 on PgBouncer takes the connection back, so nobody is disconnected.
+        (pgBouncerMinor() < 26 ? operations : operations.not).toMatch(
           wordingLike(
             "stop-disconnects",
             wordingLike(

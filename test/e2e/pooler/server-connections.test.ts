@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
-import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { pgBouncerMinor, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
   APP,
   bringUpPooled,
@@ -157,8 +157,7 @@ describeLife(
     part(
       "a client's search_path outlasts its transaction only from PgBouncer 1.26 and PostgreSQL 18 on",
       async (life) => {
-        const { stdout } = Bun.spawnSync([pgBouncerProgram(), "--version"]);
-        const isTaken = Number(/ 1\.(\d+)/.exec(stdout.toString())?.[1]) >= 26;
+        const isTaken = pgBouncerMinor() >= 26;
         const isKept = isTaken && Number(await ask(life, "SHOW server_version_num")) >= 180_000;
         expect(await ask(life, "SHOW search_path", { more: "options=-csearch_path=given" })).toContain(
           isTaken ? "given" : "unsupported startup parameter",
@@ -169,7 +168,7 @@ describeLife(
           expect(await ask(life, "SHOW search_path")).not.toBe("mine");
           // A dump begins with this statement.
           await client.ask("SELECT set_config('search_path', '', false)");
-          expect(await client.ask("SELECT 'alive'")).toContain(isKept ? "invalid server parameter" : "alive");
+          expect(await client.ask("SELECT 'alive'")).toContain(isKept ? "CONNECTION_CLOSED" : "alive");
         });
       },
     );

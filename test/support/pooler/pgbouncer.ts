@@ -20,6 +20,11 @@ export const pgBouncerDirectory = (suite: Suite = TESTED): string => `.tools/pgb
 export const pgBouncerProgram = (suite: Suite = TESTED): string =>
   join(ROOT, pgBouncerDirectory(suite), "pgbouncer");
 
+/** The minor release that the tests use, such as 24. */
+export function pgBouncerMinor(): number {
+  return Number(/ 1\.(\d+)/.exec(Bun.spawnSync([pgBouncerProgram(), "--version"]).stdout.toString())?.[1]);
+}
+
 /** Why the tests of the pooler cannot run. Null: they can. */
 export function whyNoPgBouncer(): string | null {
   return [...SUITES, TESTED].every((suite) => existsSync(pgBouncerProgram(suite)))
