@@ -23,7 +23,9 @@ function flawsOf(document: SourceFile): readonly string[] {
       return `another block is called '${mark.name}'`;
     if (mark.test.includes("/")) {
       const elsewhere = readTypeScript("test").find(({ path }) => path === `test/${mark.test}.test.ts`);
-      return elsewhere?.text.includes(`block("${mark.name}")`) ? null : `${mark.test} does not run it`;
+      // It takes the block by its name, or asks the manual's runner whether all of its blocks were run.
+      const ways = [`block("${mark.name}")`, `flawsOf("${mark.test}")`];
+      return ways.some((way) => elsewhere?.text.includes(way)) ? null : `${mark.test} does not run it`;
     }
     const file = `test/manual/${mark.test}.test.ts`;
     const isThere = TESTS.some(

@@ -24,9 +24,9 @@ const BANS: readonly Ban[] = [
     // `/master` is a path that load balancers ask.
     word: /(?<!\/)\bmasters?\b/i,
     instead: "primary (PostgreSQL) or leader (Raft)",
-    // And `ip link` calls a bridge so, Kubernetes its administrators, and SeaweedFS one of its servers.
+    // And `ip link` calls a bridge so, Kubernetes its administrators, SeaweedFS one of its servers, and keepalived a state.
     outside:
-      /^(docs\/from-patroni\.md|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane|backup\/s3-store)\.ts)$/,
+      /^(docs\/from-patroni\.md|test\/manual\/keepalived\.test\.ts|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane|backup\/s3-store)\.ts)$/,
     sample: "the old master",
   },
   { word: /\bslaves?\b/i, instead: "standby", sample: "const slave = 1" },

@@ -1,4 +1,5 @@
-# Three members on one machine, to try the images: `GUACAMOLE_SECRET=$(openssl rand -hex 32) docker compose up`.
+# Three members on one machine, to try the images. Put GUACAMOLE_SECRET into `.env`, and run `docker compose up -d`.
+# PostgreSQL is published on the ports 5441 to 5443 of 127.0.0.1, or of GUACAMOLE_PUBLISH_ADDRESS.
 # Each member is a pair: PostgreSQL, and guacamole beside it in the same network.
 # PostgreSQL depends on its member, so that it is stopped first: it needs the member to hand over.
 
@@ -47,6 +48,7 @@ services:
     <<: *network
     hostname: db1
     networks: { default: { aliases: [db1] } }
+    ports: ["${GUACAMOLE_PUBLISH_ADDRESS:-127.0.0.1}:5441:5432"]
   db1:
     <<: *postgres
     network_mode: service:db1-network
@@ -70,6 +72,7 @@ services:
     <<: *network
     hostname: db2
     networks: { default: { aliases: [db2] } }
+    ports: ["${GUACAMOLE_PUBLISH_ADDRESS:-127.0.0.1}:5442:5432"]
   db2:
     <<: *postgres
     network_mode: service:db2-network
@@ -93,6 +96,7 @@ services:
     <<: *network
     hostname: db3
     networks: { default: { aliases: [db3] } }
+    ports: ["${GUACAMOLE_PUBLISH_ADDRESS:-127.0.0.1}:5443:5432"]
   db3:
     <<: *postgres
     network_mode: service:db3-network

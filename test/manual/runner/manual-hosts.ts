@@ -4,7 +4,7 @@ import { mkdirSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
-import type { DebianImage } from "../../support/hosts/debian-base.ts";
+import { type DebianImage, type DebianRelease, RELEASES } from "../../support/hosts/debian-base.ts";
 import { DebianCluster } from "../../support/hosts/debian-cluster.ts";
 import { type DebianHost, DebianHosts } from "../../support/hosts/debian-hosts.ts";
 import { type DebianPackage, makeTestedPackage } from "../../support/hosts/debian-packages.ts";
@@ -15,7 +15,9 @@ export interface Shape {
   readonly members?: number;
   /** `postgres` if it does not say. */
   readonly image?: DebianImage;
-  /** Of the data; 15 if it does not say. */
+  /** 12 if it does not say. `debianOf` of `parts.ts` has to say the same, so that the runner makes that image. */
+  readonly debian?: DebianRelease;
+  /** Of the data; that of Debian's own PostgreSQL if it does not say. */
   readonly major?: number;
   /** The data directory's path, or its last part; `orders` if it does not say. */
   readonly data?: string;
@@ -27,9 +29,16 @@ export class ManualHosts extends DebianCluster {
   readonly #shape: Required<Shape>;
   #package: Promise<DebianPackage> | null = null;
 
-  constructor({ members = 3, image = "postgres", major = 15, data = "orders", shared = [] }: Shape) {
+  constructor({
+    members = 3,
+    image = "postgres",
+    debian = 12,
+    major = RELEASES[debian].major,
+    data = "orders",
+    shared = [],
+  }: Shape) {
     super(resolve(`/var/lib/postgresql/${major}`, data), members, image);
-    this.#shape = { members, image, major, data, shared };
+    this.#shape = { members, image, debian, major, data, shared };
   }
 
   /** A member's, or another. */
@@ -52,7 +61,7 @@ export class ManualHosts extends DebianCluster {
 
   /** For the first time. They get the shared directories and the major. */
   async boot(hosts: readonly DebianHost[] = this.hosts): Promise<void> {
-    const { shared, major } = this.#shape;
+    const { shared, debian, major } = this.#shape;
     const boot = async (host: DebianHost): Promise<void> => {
       for (const path of shared) {
         mkdirSync(join(this.directory, "shared", path), { recursive: true });
@@ -60,7 +69,7 @@ export class ManualHosts extends DebianCluster {
       }
       await host.boot();
       if (shared.length > 0) await host.succeed("chown", "postgres:", ...shared);
-      if (major !== 15) await host.installPostgres(major);
+      if (major !== RELEASES[debian].major) await host.installPostgres(major);
     };
     await Promise.all(hosts.map(boot));
   }
@@ -166,6 +175,6 @@ export function describeManual(
         expect(flawsOf(name).join("\n\n")).toBe("");
       });
     },
-    DebianHosts.refusal(),
+    DebianHosts.refusal(shape.debian),
   );
 }

@@ -1,11 +1,11 @@
-/** Sources of packages for hosts without a network: Debian's own as far as the image has them, and one in place of apt.postgresql.org. */
+/** Sources of packages for Debian 12 hosts without a network: Debian's own as far as the image has them, and one in place of apt.postgresql.org. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { run, write } from "../../../src/packaging/package-tree.ts";
 import { LATER_PGBACKREST } from "../backup/later-pgbackrest.ts";
 import { pgBouncerProgram } from "../pooler/pgbouncer.ts";
 import { ROOT } from "../source-tree.ts";
-import { DEBIAN_BASE } from "./debian-base.ts";
+import { debianBase } from "./debian-base.ts";
 import type { DebianHost } from "./debian-hosts.ts";
 
 const PLACE = "/srv/apt";
@@ -89,7 +89,7 @@ function link(target: string, path: string): void {
 /** Debian's entries of the packages that lie in apt's cache, where apt looks before it fetches one. */
 function downloadedPackages(): string {
   const [cache, lists] = ["var/cache/apt/archives", "var/lib/apt/lists"].map((each) =>
-    join(DEBIAN_BASE, "bare", each),
+    join(debianBase(12), "bare", each),
   ) as [string, string];
   const files = readdirSync(cache).filter((name) => name.endsWith(".deb"));
   const wanted = new Set(files.map((name) => decodeURIComponent(name).replace(/_[^_]+$/, "")));

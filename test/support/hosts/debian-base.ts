@@ -6,13 +6,12 @@ import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../source-tree.ts";
 
-/** `postgres` has PostgreSQL 15 as docs/install.md installs it: without a cluster. */
+/** `postgres` has the release's own PostgreSQL as docs/install.md installs it: without a cluster. */
 export type DebianImage = "bare" | "postgres";
+export type DebianRelease = 12 | 13;
 
 /** What any server has. */
 const INSTALLED = ["systemd-sysv", "dbus", "sudo", "curl", "openssl", "procps", "iproute2"];
-/** With what they recommend, as `apt install` wants them. */
-const POSTGRES = ["postgresql-common", "postgresql-15"];
 /** For `DebianHost.install`. */
 const DOWNLOADED = [
   ...["haproxy", "iputils-arping", "rsync", "jq", "cron", "rsyslog", "openssh-server", "nftables"],
@@ -21,28 +20,51 @@ const DOWNLOADED = [
   ...["postgresql-15-pgaudit", "prometheus", "rpm", "ansible-core", "python3-apt"],
 ];
 
+interface Contents {
+  readonly suite: string;
+  /** Of the release's own PostgreSQL. */
+  readonly major: number;
+  /** These come with what they recommend, as a plain `apt install` wants them. */
+  readonly recommending: readonly string[];
+  readonly alone: readonly string[];
+}
+
+export const RELEASES: Readonly<Record<DebianRelease, Contents>> = {
+  12: { suite: "bookworm", major: 15, recommending: [], alone: DOWNLOADED },
+  13: {
+    suite: "trixie",
+    major: 17,
+    recommending: ["pgbackrest", "pgbouncer", "keepalived"],
+    alone: ["docker.io", "docker-cli", "docker-compose"],
+  },
+};
+
+const postgresOf = (major: number): readonly string[] => ["postgresql-common", `postgresql-${major}`];
+
 const download = (how: string, packages: readonly string[]): string =>
   `--customize-hook='APT_CONFIG="$MMDEBSTRAP_APT_CONFIG" apt-get install --yes --download-only ${how} ${packages.join(" ")}'`;
 
 /** Runs in an empty directory, with mounts of its own. apt's lists and packages stay: hosts install from them. */
-const RECIPE = `
+const recipeOf = ({ suite, major, recommending, alone }: Contents): string => `
 mmdebstrap --variant=minbase --include=${INSTALLED.join(",")} --format=directory --skip=cleanup/apt \\
   --customize-hook='systemctl --root="$1" enable systemd-networkd' \\
-  ${download("--install-recommends", POSTGRES)} \\
-  ${download("--no-install-recommends", DOWNLOADED)} \\
-  bookworm bare
+  ${download("--install-recommends", [...postgresOf(major), ...recommending])} \\
+  ${download("--no-install-recommends", alone)} \\
+  ${suite} bare
 cp -a bare postgres
 mkdir -p postgres/etc/postgresql-common/createcluster.d
 echo 'create_main_cluster = false' > postgres/etc/postgresql-common/createcluster.d/guacamole.conf
 printf '#!/bin/sh\\nexit 101\\n' > postgres/usr/sbin/policy-rc.d
 chmod 755 postgres/usr/sbin/policy-rc.d
 mount -n -t proc proc postgres/proc
-DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 chroot postgres apt-get install --yes --no-download ${POSTGRES.join(" ")}
+DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 chroot postgres apt-get install --yes --no-download ${postgresOf(major).join(" ")}
 rm postgres/usr/sbin/policy-rc.d
 `;
 
 /** Has a directory for each `DebianImage`. */
-export const DEBIAN_BASE = join(ROOT, `.tools/debian-${Bun.SHA256.hash(RECIPE, "hex").slice(0, 12)}`);
+export const debianBase = (release: DebianRelease): string =>
+  join(ROOT, `.tools/debian-${Bun.SHA256.hash(recipeOf(RELEASES[release]), "hex").slice(0, 12)}`);
+
 const PROGRAMS = { mmdebstrap: "mmdebstrap", "systemd-nspawn": "systemd-container" } as const;
 
 /** Why no host can be made of one here; null: nothing is missing. */
@@ -53,13 +75,14 @@ export function whyNoDebian(): string | null {
 }
 
 /** @throws {Error} if it cannot be made, with what mmdebstrap or apt says. */
-export function makeDebianBase(): void {
-  if (existsSync(DEBIAN_BASE)) return;
-  process.stdout.write("tests: making the Debian that hosts are made of, once: some minutes\n");
-  const unfinished = `${DEBIAN_BASE}.${process.pid}`;
+export function makeDebianBase(release: DebianRelease): void {
+  const base = debianBase(release);
+  if (existsSync(base)) return;
+  process.stdout.write(`tests: making the Debian ${release} that hosts are made of, once: some minutes\n`);
+  const unfinished = `${base}.${process.pid}`;
   mkdirSync(unfinished, { recursive: true });
   try {
-    const done = Bun.spawnSync(["unshare", "--mount", "sh", "-euc", RECIPE], {
+    const done = Bun.spawnSync(["unshare", "--mount", "sh", "-euc", recipeOf(RELEASES[release])], {
       cwd: unfinished,
       stdin: "ignore",
       stdout: "ignore",
@@ -67,7 +90,7 @@ export function makeDebianBase(): void {
     });
     if (!done.success) throw new Error(`making Debian failed: ${done.stderr.toString().slice(-2000)}`);
     // Another run may have been faster.
-    if (!existsSync(DEBIAN_BASE)) renameSync(unfinished, DEBIAN_BASE);
+    if (!existsSync(base)) renameSync(unfinished, base);
   } finally {
     rmSync(unfinished, { recursive: true, force: true });
   }

@@ -23,7 +23,7 @@ import { WAIT_MS_MAX } from "../limits.ts";
 import { isEnclosed } from "../runner/enclosure.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Run } from "../tested-binary.ts";
-import { DEBIAN_BASE, type DebianImage, whyNoDebian } from "./debian-base.ts";
+import { type DebianImage, type DebianRelease, debianBase, whyNoDebian } from "./debian-base.ts";
 
 /** The manual's. It exists only in the enclosure, and all of 10.0.0.0/8 is on the one bridge. */
 const NETWORK = "10.0.0";
@@ -62,7 +62,7 @@ export class DebianHost {
   readonly root: string;
   readonly #consoleLog: string;
   readonly #cgroup: string;
-  readonly #mounts = [...FURTHER_POSTGRES.values()].map((path) => `--bind-ro=${path}`);
+  readonly #options = [...FURTHER_POSTGRES.values()].map((path) => `--bind-ro=${path}`);
   #machine: Bun.Subprocess | null = null;
   #boots = 0;
 
@@ -116,7 +116,17 @@ export class DebianHost {
 
   /** From its next boot on, it has this directory of the machine at `path`. */
   mount(directory: string, path: string): void {
-    this.#mounts.push(`--bind=${directory}:${path}`);
+    this.#options.push(`--bind=${directory}:${path}`);
+  }
+
+  /** From its next boot on, Docker can run there. Its daemon, socket, firewall rules and containers stay inside the host. */
+  prepareForDocker(): void {
+    // Docker's overlays cannot lie on the overlay that is the host's disk.
+    const storage = join(dirname(this.root), "docker");
+    mkdirSync(storage);
+    this.mount(storage, "/var/lib/docker");
+    // runc gives each container a keyring, and a filter for devices.
+    this.#options.push("--system-call-filter=add_key keyctl bpf");
   }
 
   /** Packages that `debian-base.ts` has downloaded, and files that it has received. They start their services, as on any Debian. */
@@ -139,7 +149,7 @@ export class DebianHost {
     const console = openSync(this.#consoleLog, "a");
     this.#machine = Bun.spawn(
       [
-        ...[...inCgroup(this.#cgroup), ...container(this.root, this.name), ...this.#mounts],
+        ...[...inCgroup(this.#cgroup), ...container(this.root, this.name), ...this.#options],
         ...[`--network-veth-extra=${this.#cable}:eth0`, "--boot", "--console=pipe"],
       ],
       { env: { ...process.env, ...FOR_NSPAWN }, stdin: "ignore", stdout: console, stderr: console },
@@ -249,15 +259,15 @@ export class DebianHosts {
   readonly directory = mkdtempSync("/tmp/guacamole-hosts-");
   readonly #hosts: DebianHost[] = [];
 
-  /** Why there can be none here, in a few words; null if there can. */
-  static refusal(): string | null {
+  /** Why there can be none here, in a few words; null if there can. All hosts of a test file are then of this release. */
+  static refusal(release: DebianRelease = 12): string | null {
     const missing = whyNoDebian();
     if (missing !== null) return missing;
     if (!isEnclosed()) return "not run by 'make test-some' or 'make test-long'";
-    if (!existsSync(DEBIAN_BASE)) return `there is no ${DEBIAN_BASE}`;
+    if (!existsSync(debianBase(release))) return `there is no ${debianBase(release)}`;
     if (CGROUPS === undefined) return "this machine has no cgroup2";
     try {
-      prepareMachine();
+      prepareMachine(release);
       const name = `${CGROUP_NAME}trial-${crypto.randomUUID()}`;
       const command = [
         ...inCgroup(name),
@@ -321,10 +331,10 @@ const IMAGES = "/tmp/debian";
 const base = (image: DebianImage): string => join(IMAGES, image);
 
 /** Only in this enclosure. */
-function prepareMachine(): void {
+function prepareMachine(release: DebianRelease): void {
   // systemd-nspawn keeps notes in there.
   run(["mount", "-n", "-t", "tmpfs", "guacamole-tests", "/run/systemd"]);
-  run(["mount", "-n", "--mkdir", "--bind", DEBIAN_BASE, IMAGES]);
+  run(["mount", "-n", "--mkdir", "--bind", debianBase(release), IMAGES]);
   run(["ip", "link", "add", BRIDGE, "type", "bridge"]);
   run(["ip", "address", "add", `${MACHINE_ADDRESS}/8`, "dev", BRIDGE]);
   run(["ip", "link", "set", BRIDGE, "up"]);

@@ -1,16 +1,19 @@
-/** Three members as containers: the pairs of src/packaging/containers/compose.yaml, each on a network address of its own. */
+/**
+ * Three members as containers: the pairs of src/packaging/containers/compose.yaml, each on a network address of its own and with an image of its
+ * own. It is for tests of the images; `compose-cluster.ts` tests the file itself.
+ */
 import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
-import { ApiClient } from "../../../src/cli/client/client.ts";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import { ClusterStory, LOGIN } from "../cluster-story.ts";
 import { remember, removed } from "../runner/left-behind.ts";
 import { ROOT } from "../source-tree.ts";
 import { NamespaceNetwork } from "./network-namespaces.ts";
 import { type Ended, PodImages } from "./pod-images.ts";
+import { seenThrough } from "./seen-through.ts";
 
 const FILE = join(ROOT, "src/packaging/containers/compose.yaml");
 const POSTGRES_PORT = 5432;
@@ -130,15 +133,8 @@ export class PodCluster extends ClusterStory {
 
   async seenByAny(): Promise<ClusterDocument | null> {
     for (const [index] of this.names.entries()) {
-      const path = join(this.images.volume(`member${index + 1}`), "api.sock");
-      const api = new ApiClient({ token: null, targets: [{ kind: "unix", path }] });
-      try {
-        const seen = await api.get<ClusterDocument>("/v1/cluster", 2_000);
-        if (seen.raft.leader !== null) return seen;
-      } catch (error) {
-        // Nobody is there (yet, or any more).
-        if (!(error instanceof Error) || error.name !== "CliError") throw error;
-      }
+      const seen = await seenThrough(join(this.images.volume(`member${index + 1}`), "api.sock"));
+      if (seen !== null && seen.raft.leader !== null) return seen;
     }
     return null;
   }

@@ -10,7 +10,7 @@ import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
 import { EMULATOR_DIRECTORY } from "../hosts/arm64-emulator.ts";
-import { DEBIAN_BASE } from "../hosts/debian-base.ts";
+import { debianBase } from "../hosts/debian-base.ts";
 import { STOCK_IMAGES } from "../hosts/stock-images.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
@@ -45,7 +45,8 @@ const LINKED: readonly string[] = [
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
   NEWEST_ANSIBLE.directory,
-  relative(ROOT, DEBIAN_BASE),
+  relative(ROOT, debianBase(12)),
+  relative(ROOT, debianBase(13)),
   relative(ROOT, STOCK_IMAGES),
 ];
 const BUN = ".tools/node_modules";

@@ -3,6 +3,7 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
+import type { DebianRelease } from "../hosts/debian-base.ts";
 import { wantsNewestPostgres } from "../postgres/newest-postgres.ts";
 import { listFiles } from "../source-tree.ts";
 
@@ -301,7 +302,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...e2e("locked-catalogs", "torn-records", "crowded-primary", "remedies", "sick-servers"),
     ...e2e("host-changes", "cut-off", "data-volume", "full-disks", "trouble", "hosts", "at-rest"),
   ],
-  packages: [...filesIn(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
+  packages: [...filesIn(PACKAGES, "compose", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
   images: filesIn(PACKAGES, "image", "arm64"),
   shutdowns: [...filesIn(PACKAGES, "reboot"), ...e2e("orderly-end", "clean-stops", "container-logs")],
   ansible: filesIn(MANUAL, "ansible"),
@@ -312,7 +313,16 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   kubelet: filesIn(PACKAGES, "kubelet"),
 
   // The manual: from the installation to daily work.
-  "manual-basics": filesIn(MANUAL, "daily-work", "readme", "connect", "quick-start", "api", "monitoring"),
+  "manual-basics": filesIn(
+    MANUAL,
+    "daily-work",
+    "readme",
+    "connect",
+    "keepalived",
+    "quick-start",
+    "api",
+    "monitoring",
+  ),
 
   // The manual: backups, replication and security.
   "manual-recipes": filesIn(
@@ -337,7 +347,9 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   "manual-moves": filesIn(
     MANUAL,
     "existing-databases",
-    ...["patroni", "patroni-to-8008", "repmgr", "pg-auto-failover"].map((name) => `moves/from-${name}`),
+    ...["patroni", "patroni-to-8008", "repmgr", "pg-auto-failover", "managed"].map(
+      (name) => `moves/from-${name}`,
+    ),
   ),
 
   // The manual: upgrades and maintenance.
@@ -452,6 +464,16 @@ export function needsDebian({ path }: TestRun): boolean {
 /** Whether a run needs the PostgreSQL that is unpacked from Debian. */
 export function needsNewestPostgres({ environment = {} }: TestRun): boolean {
   return wantsNewestPostgres(environment);
+}
+
+const ON_DEBIAN_13 = pathsOf([
+  ...filesIn(MANUAL, "three-hosts", "keepalived", "moves/from-managed"),
+  ...filesIn(PACKAGES, "compose"),
+]);
+
+/** The release of the hosts of a run that needs Debian hosts. */
+export function debianOf({ path }: TestRun): DebianRelease {
+  return ON_DEBIAN_13.some((file) => path.endsWith(file)) ? 13 : 12;
 }
 
 /** Whether a run may build container images. */

@@ -14,7 +14,7 @@ import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
 import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
-import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
+import { type DebianRelease, makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
@@ -30,6 +30,7 @@ import { LongRun } from "./long-run.ts";
 import { COMPANIONS, fetchNewest, isWanted } from "./newest-companions.ts";
 import { openClone, ownClone } from "./open-clone.ts";
 import {
+  debianOf,
   fileByFile,
   LONG_PARTS,
   needsDebian,
@@ -87,9 +88,9 @@ const say = (text: string): void => write(`tests: ${text}\n`);
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** Without it the tests are skipped, and say why. */
-function prepareDebian(): void {
+function prepareDebian(release: DebianRelease): void {
   try {
-    if (whyNoDebian() === null) makeDebianBase();
+    if (whyNoDebian() === null) makeDebianBase(release);
   } catch (error) {
     say(`no Debian hosts: ${messageOf(error)}`);
   }
@@ -189,7 +190,7 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.some(needsImages)) prepare(makeStockImages);
   if (all.some(needsArm64)) prepare(prepareArm64);
-  if (all.some(needsDebian)) prepareDebian();
+  for (const release of new Set(all.filter(needsDebian).map(debianOf))) prepareDebian(release);
   const clone = all.some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
