@@ -165,7 +165,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const admin = story.host("admin");
     const good = read(admin, SPEC);
     admin.write(SPEC, good.replace("work_mem", "work_men"));
-    expect(await play(story, "", FAILED)).toMatch(regex`"detail": "work_men ${wording("is-not-parameter")}`);
+    expect(await play(story, "", FAILED)).toMatch(regex`detail.{1,8}work_men ${wording("is-not-parameter")}`);
     admin.write(SPEC, good.replace("48MB,", "48MB"));
     expect(await play(story, "", FAILED)).not.toContain("key-of-the-archive");
     expect((await story.now()).generation).toBe(generation);
