@@ -208,7 +208,7 @@ export function variablesOf(
  */
 export function programEnvironment(environment: Environment): Record<string, string> {
   return {
-    ...variablesOf(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|TMPDIR)$/.test(name)),
+    ...variablesOf(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|LOCPATH|TMPDIR)$/.test(name)),
     LC_ALL: "C",
   };
 }

@@ -75,7 +75,7 @@ function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: st
 
 /**
  * initdb measures the sizes in WAL files, so smaller files would cause more checkpoints; these are its values for 16 MB. Red Hat's packages
- * turn the collector on, which takes PostgreSQL's messages out of the log that the supervisor reads.
+ * turn the collector on, which takes PostgreSQL's messages out of `postgresql.log`.
  */
 const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector: "off" } as const;
 /** PostgreSQL does not start with a `min_wal_size` of less than two files, so with larger ones initdb's sizes stay. */

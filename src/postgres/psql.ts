@@ -23,7 +23,7 @@ export type Session =
   /** SQL at another server, whose people may have set anything for the role and the database. */
   | { readonly kind: "guest"; readonly server: ReplicationConnection }
   /** Commands of the replication protocol. It has no settings, so `SHOW` tells the server's. */
-  | { readonly kind: "replication"; readonly server: ReplicationConnection }
+  | { readonly kind: "replication"; readonly server: ReplicationConnection; readonly mode?: "database" }
   /** With the pooler's login as libpq's variables. It has no settings, so it is read-only where the pooler's sessions are. */
   | { readonly kind: "pooler"; readonly login: Readonly<Record<string, string>> };
 
@@ -82,6 +82,13 @@ export async function psql({ binDirectory, session, script, ...run }: PsqlRun): 
   return err({ ...asked.error, why: (said.trim() || asked.error.message).slice(0, TOLD_CHARACTERS), lines });
 }
 
+/** Whether the server takes sessions, if not this one. It does not while it starts or stops, which `pg_isready` tells by the SQLSTATE. */
+export async function isAccepting(run: Pick<PsqlRun, "binDirectory" | "session"> & Limit): Promise<boolean> {
+  const { conninfo = "", environment = {} } = loginOf(run.session);
+  const command = [join(run.binDirectory, "pg_isready"), `--dbname=${conninfo}`];
+  return (await runProgram({ ...run, command, environment })).ok;
+}
+
 function loginOf(session: Session): { conninfo?: string; environment?: Readonly<Record<string, string>> } {
   switch (session.kind) {
     case "superuser":
@@ -92,7 +99,7 @@ function loginOf(session: Session): { conninfo?: string; environment?: Readonly<
         environment: { PGOPTIONS: renderOptions(programSession(null)) },
       };
     case "replication":
-      return { conninfo: `${renderConninfo(session.server)} replication=true` };
+      return { conninfo: `${renderConninfo(session.server)} replication=${session.mode ?? "true"}` };
     case "pooler":
       return { environment: session.login };
   }

@@ -6,6 +6,7 @@ import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { withinOr } from "../base/within.ts";
 import type { ServerPlace } from "../cluster/managed-settings.ts";
+import { type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
 import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
@@ -22,7 +23,6 @@ import {
   workingDirectoryOf,
 } from "../outside/own-processes.ts";
 import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../outside/program.ts";
-import { logWithoutKeys } from "../postgres/backup/log-without-keys.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
   closeToOthers,
@@ -30,6 +30,8 @@ import {
   ownDirectory,
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
+import { fatalIn } from "../postgres/last-fatal.ts";
+import { collectedMessages } from "../postgres/log-ends.ts";
 import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
 import { saidOf } from "../postgres/parameters/try-config.ts";
 import { closeConnectionsOf } from "./process/client-socket.ts";
@@ -50,8 +52,8 @@ export interface RunningPostmaster {
 export interface PostmasterExit {
   readonly code: number | null;
   readonly signal: string | null;
-  /** The last lines PostgreSQL wrote. */
-  readonly logTail: string;
+  /** The error in its log that has ended it. Never rejects. */
+  readonly cause: Promise<{ readonly fatal?: string }>;
   /** We asked for it. */
   readonly wasStopped: boolean;
   /** It never came as far as its data: its configuration or its host ended it. */
@@ -91,10 +93,12 @@ const STOP_LOOK_MS = 150;
 /** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
-const LOG_TAIL_BYTES = 4096;
+const LOG_TAIL_BYTES = 32_768;
+/** How long the logging collector gets to write what a server said last. Its file is read for as long again, since its disk may hang. */
+const COLLECTOR_MS = 250;
 /** Modes with which PostgreSQL does not start: its group may only read, and others may do nothing. */
 const MODE_REFUSED = 0o027;
-const NOTHING_SAID = "the reason is in the log of its own log collector";
+const NOTHING_SAID = "it has written no reason to a file; log_destination says where its messages go";
 
 interface Held extends RunningPostmaster {
   /** Null: it was gone too soon to ask. */
@@ -212,8 +216,9 @@ export class Postmaster {
       this.#options.log.warn("supervisor.data-directory.closed", { to: "others" });
     removeStalePidFile(dataDirectory);
     forgetReachedData(dataDirectory);
-    rmSync(join(dataDirectory, "promote"), { force: true });
-    rmSync(join(dataDirectory, "recovery.signal"), { force: true });
+    // PostgreSQL removes the list of its collector's files too, but a start may fail before that.
+    for (const name of ["promote", "recovery.signal", "current_logfiles"])
+      rmSync(join(dataDirectory, name), { force: true });
     if (role === "primary") removeStandbySignal(dataDirectory);
     else ensureStandbySignal(dataDirectory);
     const output = openSync(logFile, "a", 0o600);
@@ -229,7 +234,8 @@ export class Postmaster {
     while (clock.nowMs() < deadlineMs) {
       if (this.running?.pid !== spawned.value) {
         const isBeforeData = !hasReachedData(dataDirectory);
-        const said = isBeforeData ? withWayOut(saidOf(this.#logTail()) || NOTHING_SAID) : this.#logTail();
+        const lines = (await this.#messages(true)).map(({ severity, text }) => `${severity}:  ${text}`);
+        const said = saidOf(lines.join("\n") || this.#logTail()) || NOTHING_SAID;
         const when = isBeforeData ? "before it had looked at its data" : "while it started";
         return err({ message: `PostgreSQL ended ${when}: ${said}`, isBeforeData });
       }
@@ -247,7 +253,7 @@ export class Postmaster {
     // It removes left-over temporary files before it says that it listens, and after a crash there may be very many.
     if (hasReachedData(dataDirectory)) return ok(undefined);
     return err({
-      message: `PostgreSQL did not get ready to listen in ${START_DEADLINE_MS} ms: ${this.#logTail()}`,
+      message: `PostgreSQL did not get ready to listen in ${START_DEADLINE_MS} ms: ${saidOf(this.#logTail())}`,
       isBeforeData: false,
     });
   }
@@ -413,9 +419,12 @@ export class Postmaster {
     this.release();
     this.#running = null;
     const isBeforeData = !hasReachedData(this.#options.dataDirectory);
-    const logTail = this.#logTail();
+    // No error has ended a server that was shut down or killed, and a failover must not wait for its log.
+    const hasFailed = !this.#isStopping && code !== 0 && signal !== "SIGKILL";
+    const log = hasFailed ? this.#messages(code !== null) : Promise.resolve([]);
+    const cause = log.then((messages) => fatalIn(messages, running.pid));
     this.#options.onServer?.(null);
-    this.#options.onExited({ code, signal, logTail, wasStopped: this.#isStopping, isBeforeData });
+    this.#options.onExited({ code, signal, cause, wasStopped: this.#isStopping, isBeforeData });
     running.ended.resolve();
   }
 
@@ -470,6 +479,25 @@ export class Postmaster {
     return true;
   }
 
+  /**
+   * From the files of the logging collector, or else from the server's own output.
+   *
+   * @param awaitsCollector the server has ended its other processes, so the collector ends soon.
+   */
+  async #messages(awaitsCollector: boolean): Promise<readonly Message[]> {
+    const { dataDirectory, clock, log } = this.#options;
+    const [own, directory] = [messagesIn(this.#logTail(), "stderr"), ownDirectory(dataDirectory)];
+    const untilMs = clock.nowMs() + (awaitsCollector ? COLLECTOR_MS : 0);
+    while (clock.nowMs() < untilMs && directory !== null && allPostgresIn(directory).length > 0)
+      await clock.sleep(POLL_MS);
+    const reading = collectedMessages(dataDirectory, LOG_TAIL_BYTES).catch((error: unknown) => {
+      log.warn("supervisor.logs.not-read", { why: messageOf(error) });
+      return [];
+    });
+    const collected = await withinOr(reading, COLLECTOR_MS, clock, () => []);
+    return collected.length > 0 ? collected : own;
+  }
+
   #logTail(): string {
     const { logFile } = this.#options;
     const size = fileSize(logFile);
@@ -480,14 +508,15 @@ export class Postmaster {
     const file = openSync(logFile, "r");
     try {
       const bytes = Buffer.alloc(size - from);
-      const count = readSync(file, bytes, 0, bytes.length, from);
-      // It gets into the logs of supervisor and member, and into `status`.
-      return logWithoutKeys(bytes.subarray(0, count).toString("utf8")).split("\n").slice(-12).join("\n");
+      return bytes.toString("utf8", 0, readSync(file, bytes, 0, bytes.length, from));
     } finally {
       closeSync(file);
     }
   }
 }
+
+/** In the locale C, translated messages lose every letter that ASCII lacks. On a host without C.UTF-8 PostgreSQL falls back to it. */
+const READABLE_LOG = { LC_ALL: "", LC_CTYPE: "C.UTF-8", LC_COLLATE: "C", LC_MESSAGES: "C" };
 
 function spawnDetached(
   command: readonly string[],
@@ -500,7 +529,7 @@ function spawnDetached(
     const child = startDaemon(command, {
       output,
       directory,
-      environment: serverEnvironment(process.env, directory),
+      environment: { ...serverEnvironment(process.env, directory), ...READABLE_LOG },
     });
     void child.exited.then(() => onExit(child.exitCode, child.signalCode?.toString() ?? null));
     giveOrdinaryPriority(child.pid);
@@ -508,12 +537,6 @@ function spawnDetached(
   } catch (error) {
     return err(`${command[0] ?? ""} could not be started: ${messageOf(error)}`);
   }
-}
-
-/** Adds a hint if the port or the socket is in use. */
-function withWayOut(message: string): string {
-  if (!/Address already in use|lock file ".*" already exists/.test(message)) return message;
-  return `${message}; another program has that address or socket and keeps it: end it, or set postgres.listen (and postgres.socket-dir) to one that is free`;
 }
 
 interface PidFile {

@@ -1,4 +1,5 @@
 import type { Result } from "../base/result.ts";
+import { RUNS_AS_BEFORE } from "../cluster/status/start-failure.ts";
 import type { JobProgram } from "../outside/program.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
@@ -77,8 +78,7 @@ export class Starting {
       log.error("supervisor.start.falls-back", { why });
       const second = await postmaster.start(await commandOf(), isWanted, role);
       if (!second.ok && second.error !== "unwanted") return first;
-      const instead = "it runs with the old parameters; the configured ones need a restart";
-      this.#problem = { why: `${why}; ${instead}`, wanted };
+      this.#problem = { why: `${why}; ${RUNS_AS_BEFORE}`, wanted };
       return second;
     } finally {
       configuration.endFallBack();

@@ -4,7 +4,6 @@ import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
-import { fatalIn } from "../postgres/last-fatal.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { removeLogicalSlots } from "../postgres/replication/remove-logical-slots.ts";
 import { Backups } from "./backup/backups.ts";
@@ -110,7 +109,7 @@ export class Supervisor {
   readonly #starting: Starting;
   readonly #replayStops: ReplayStops;
   #configuring: Promise<unknown> = Promise.resolve();
-  #lastExit: SupervisorReport["lastExit"] = null;
+  #lastExit: Promise<SupervisorReport["lastExit"]> | null = null;
   readonly #handlers: Handlers = {
     ...HANDLERS,
     configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
@@ -552,10 +551,10 @@ export class Supervisor {
   #postmasterExited(exit: PostmasterExit): void {
     this.#kept.doubt();
     this.#data.forgetControl();
-    const { code, signal, logTail, wasStopped, isBeforeData } = exit;
-    this.#starting.forget();
+    const { code, signal, cause, wasStopped, isBeforeData } = exit;
     if (isBeforeData) void this.#configuration.base.check();
-    this.#lastExit = wasStopped ? null : { code, signal, logTail, ...fatalIn(logTail) };
+    else this.#starting.forget();
+    this.#lastExit = wasStopped ? null : cause.then((fatal) => ({ code, signal, logTail: "", ...fatal }));
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
@@ -586,6 +585,7 @@ export class Supervisor {
       void this.#configuration.guard.look(() => this.#task.work === null, isCalm);
       if (this.#configuration.base.needsLook) void this.#configuration.base.check();
     }
+    const lastExit = await this.#lastExit;
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
@@ -619,7 +619,7 @@ export class Supervisor {
       ...this.#configuration.tls,
       access: this.#access.status,
       breakGlass: this.#breakGlass.statuses,
-      lastExit: this.#lastExit,
+      lastExit,
       hasAside: ownDirectory(this.#paths.asideDirectory) !== null,
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),
       ...(found === null ? {} : { foundRestore: found }),

@@ -10,7 +10,6 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until } from "../support/until.ts";
-import { wording } from "../support/wording/wording.ts";
 
 const INITDB = {
   kind: "initdb",
@@ -145,7 +144,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await build();
       const other = Bun.listen({ hostname: "127.0.0.1", port: m1.port, socket: { data: () => undefined } });
       try {
-        await expect(m1.ask(START)).rejects.toThrow(wording("end-it-or-set-postgres"));
+        await expect(m1.ask(START)).rejects.toThrow("Address already in use");
       } finally {
         other.stop(true);
       }

@@ -8,6 +8,7 @@ import { FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { AWAITS_CHECKPOINT, type FailedCopy } from "../../cluster/replication/copies.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { memberById } from "../../cluster/state.ts";
+import { REFUSAL } from "../../cluster/status/crowding.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
@@ -210,8 +211,9 @@ function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | nu
 function lastingCause(action: Copy, error: unknown, view: MemberView | null): string | null {
   if (!(error instanceof ActionFailed) || error.code !== "program-failed") return null;
   const { message } = error;
+  const refusal = REFUSAL.exec(message)?.[1] ?? "";
   const isKeptOutOfSql =
-    action.kind === "rewind" && action.source.outside !== undefined && KEPT_OUT.test(message);
+    action.kind === "rewind" && action.source.outside !== undefined && KEPT_OUT.test(refusal);
   const isPassedOver = view !== null && action.kind === "clone" && isOfStandby(view, action);
   if (NOT_LET_IN.test(message) && !isKeptOutOfSql && !isPassedOver) return null;
   const complaints = message.match(/\b(error|WARNING|ERROR|FATAL|PANIC): .*/g) ?? [message];
@@ -219,4 +221,5 @@ function lastingCause(action: Copy, error: unknown, view: MemberView | null): st
 }
 
 const NOT_LET_IN = /connection to server (at|on) .*failed|could not translate host/;
-const KEPT_OUT = /pg_hba\.conf|permission denied for database/;
+/** A refusal by a rule or for lack of a privilege names the database, in every language. */
+const KEPT_OUT = /pg_hba\.conf|postgres|template1/;

@@ -1,6 +1,7 @@
 /** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. Drops the slots that dropped ones have left. */
 
 import type { Result } from "../../base/result.ts";
+import type { Message } from "../../cluster/monitoring/server-messages.ts";
 import { leftSlots, placeOfSlot } from "../../cluster/replication/left-slots.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
@@ -30,7 +31,7 @@ export interface SubscriptionWatchOptions extends OwnMember {
     sampleSubscriptions(
       declared: Readonly<Record<string, DatabaseSpec>> | null,
     ): Promise<readonly SubscriptionSample[]>;
-    logTail(): Promise<string>;
+    logTail(): Promise<readonly Message[]>;
     /** The publishers of this server's subscriptions that have a slot of this name. */
     slotHolders(slot: string): Promise<readonly PublisherAccess[]>;
     /** The error says why the publisher does not answer. */
@@ -155,7 +156,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
       samples.map(({ id, receivedLsn }) => [id, receivedLsn ?? this.#received.get(id) ?? 0]),
     );
     const isStalled = [...this.#progress.values()].some(({ stall }) => stall !== null);
-    const tail = isStalled ? await catalog.logTail() : "";
+    const tail = isStalled ? await catalog.logTail() : [];
     this.#troubles = samples.flatMap((sample): readonly SubscriptionTrouble[] => {
       const { database, name, isEnabled, isSafe } = sample;
       const stall = this.#progress.get(sample.id)?.stall ?? null;

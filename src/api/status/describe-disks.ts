@@ -61,13 +61,10 @@ export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
     .map(({ name }) => name);
 }
 
-/** Whether a disk that PostgreSQL needs to start is full, by the member's report or by what its start has said. */
-export function lacksRoomToStart({ lowDisks = [], startProblem = "" }: MemberStatus): boolean {
+/** Whether a disk that PostgreSQL needs to start is full, by the member's report. */
+export function lacksRoomToStart({ lowDisks = [] }: MemberStatus): boolean {
   const isNeeded = (place: DiskPlace) => place !== "member" && place !== "backups";
-  return (
-    /No space left on device|Disk quota exceeded/.test(startProblem) ||
-    lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded))
-  );
+  return lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded));
 }
 
 /** A member of an earlier release frees its reserve on a full disk, which shows as room for a while. */

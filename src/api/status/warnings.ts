@@ -7,7 +7,7 @@ import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
-import { ENDS_AT_START } from "../../cluster/status/start-failure.ts";
+import { ENDS_AT_START, RUNS_AS_BEFORE } from "../../cluster/status/start-failure.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
@@ -307,16 +307,18 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     const status = statusOf(snapshot, id);
     const why = status?.startProblem;
     if (status == null || why === undefined) return [];
+    // The message may be in any language, so the advice goes by what guacamole has found out itself.
+    const repair = `Repair what the message names on ${name}: PostgreSQL then starts by itself.`;
+    let hint = `${repair} If that is a parameter, see 'guacamole config show'. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
+    if (lacksRoomToStart(status))
+      hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`;
+    else if (why.startsWith(ENDS_AT_START))
+      hint = `${repair} Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
     // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
-    const ofParameter = why.includes("postgresql.auto.conf")
-      ? `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`
-      : "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
-    const ofHost = `Repair what the message names on ${name}: PostgreSQL then starts by itself. Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
-    const hint = lacksRoomToStart(status)
-      ? `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`
-      : why.startsWith(ENDS_AT_START)
-        ? ofHost
-        : ofParameter;
+    else if (why.includes("postgresql.auto.conf"))
+      hint = `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
+    else if (why.endsWith(RUNS_AS_BEFORE))
+      hint = "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
 }

@@ -3,7 +3,7 @@
  * text. So a message is kept only as far as it consists of known words and the names of objects.
  */
 import { MASK } from "../spec/secrets.ts";
-import { ABOUT_SERVER, type LogFormat } from "./server-messages.ts";
+import { ABOUT_SERVER, GRAVE, type LogFormat, severityOf } from "./server-messages.ts";
 
 /** After these words PostgreSQL quotes a name. */
 const KINDS = `column relation table constraint index schema database role type function view sequence parameter extension slot
@@ -36,11 +36,8 @@ const KNOWN = new RegExp(
   "i",
 );
 
-/** These are `LOG` in each of PostgreSQL's languages. It has what the operator has chosen to log. */
-const LOG = /^(?:LOGG?|СООБЩЕНИЕ|ЗАПИСУВАННЯ|ჟურნალი|로그|日志|DEBUG\d?)$/;
-/** These are `FATAL` and `PANIC`, which end a process. SQL cannot raise them. */
-const GRAVE =
-  /^(?:FATAL[ET]?|PANI(?:CO?|K)|ВАЖНО|ФАТАЛЬНО|ПАН[ИІ]КА|ფატალური|პანიკა|치명적오류|손상|比?致命错误.*)$/;
+/** These have what the operator has chosen to log. */
+const LOG = /^(?:LOG|DEBUG\d?)$/;
 /** In `stderr`, a severity or the label of an addition ends the prefix. Korean has one label without blanks after it. */
 const LABEL = /^(.*?)(?:([^\P{L}a-z]{1,16}) ?: {2}|쿼리:)(?:[0-9A-Z]{5}: )?/su;
 /** The fields of a record up to the SQLSTATE, and then the message, detail, hint, internal query and context. */
@@ -92,7 +89,8 @@ export class RowMask {
   #part(label: string, text: string, prefix = ""): string {
     if (/^(?:STATEMENT|LOCATION|BACKTRACE)$/.test(label)) return text;
     const isAddition = label === "DETAIL" || label === "HINT";
-    const [isGrave, isLog, isAboutServer] = [GRAVE.test(label), LOG.test(label), ABOUT_SERVER.test(text)];
+    const [isGrave, isLog] = [GRAVE.has(severityOf(label)), LOG.test(severityOf(label))];
+    const isAboutServer = ABOUT_SERVER.test(text);
     if (!isAddition) this.#serverPrefix = isGrave || (isLog && isAboutServer) ? prefix : null;
     if (isLog || this.#serverPrefix === prefix) return text;
     const kept = (isAboutServer ? /.*/ : KNOWN).exec(text)?.[0] ?? "";

@@ -5,7 +5,7 @@
 import { parseJson } from "../../base/nesting.ts";
 import { MASK } from "../spec/secrets.ts";
 
-interface Message {
+export interface Message {
   /** The time and the process. The rest of `log_line_prefix` has texts that clients choose. */
   readonly origin: string;
   readonly severity: string;
@@ -47,12 +47,20 @@ export const ABOUT_SERVER = new RegExp(
 const QUOTING =
   /((?<!"synchronous_standby_names" )changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
 /** These end a process, and SQL cannot raise them: their words are PostgreSQL's, but for the quoted texts. */
-const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
+export const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
 /** They belong to the message before them. */
 const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
 
 /** A severity in any language, and with `log_error_verbosity = verbose` the SQLSTATE. */
-const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
+const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}|[\p{Lo}\p{sc=Georgian}]{1,16}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
+/** The words of PostgreSQL's translations. Only `jsonlog` has the severity in English. */
+const SEVERITIES = Object.entries({
+  LOG: /^(?:LOGG|СООБЩЕНИЕ|ЗАПИСУВАННЯ|ჟურნალი|로그|日志)$/,
+  WARNING: /^(?:WARNUNG|ATTEN[TZ]IONE?|VARNING|ПРЕДУПРЕЖДЕНИЕ|ПОПЕРЕДЖЕННЯ|გაფრთხილება|경고|警告)$/,
+  ERROR: /^(?:FEHLER|ERREUR|ERRORE?|ERRO|FEL|ОШИБКА|ПОМИЛКА|შეცდომა|오류|错误)$/,
+  FATAL: /^(?:FATAL[ET]|ВАЖНО|ФАТАЛЬНО|ფატალური|치명적오류|致命错误)$/,
+  PANIC: /^(?:PANI(?:CO|K)|ПАН[ИІ]КА|პანიკა|손상|比致命错误.*)$/,
+});
 const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: (?:[A-Z]{2,5}\b|[+-]\d+))?/;
 /** In such a log, a line that begins with a severity is the output of a command. */
 const PREFIXED = /^[^\t\n].* \p{Lu}{3,14} ?: {2}/mu;
@@ -60,6 +68,16 @@ const CSV_RECORD = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
 
 /** `log_destination` */
 export type LogFormat = "stderr" | "csvlog" | "jsonlog";
+
+/** In English. The label of an addition stays as it is. */
+export function severityOf(label: string): string {
+  return SEVERITIES.find(([, translated]) => translated.test(label))?.[0] ?? label;
+}
+
+/** Each message and each addition, with an English severity. They may quote anything. */
+export function messagesIn(log: string, format: LogFormat): readonly Message[] {
+  return READERS[format](log).map((each) => ({ ...each, severity: severityOf(each.severity) }));
+}
 
 /** The messages about the server itself, one in each line. The log may begin in the middle of a message. */
 export function serverMessages(log: string, format: LogFormat): string {
@@ -112,6 +130,8 @@ function keptOf({ severity, text }: Message): string | null {
   return before === undefined ? line.replace(/["'«»„“].*/, MASK) : `${before}${MASK}${after}`;
 }
 
+const JSON_FIELDS = ["timestamp", "pid", "error_severity", "message", "detail", "hint", "context"];
+
 const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
   stderr: (log) => {
     const hasPrefix = PREFIXED.test(log);
@@ -129,16 +149,13 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
       const fields = [...record.matchAll(/(?:"([^"]*(?:""[^"]*)*)"|([^,"]*)),/gy)].map(
         ([, quoted, plain]) => quoted?.replaceAll('""', '"') ?? plain,
       );
-      return messagesOf([0, 3, 11, 13, 14].map((column) => fields[column]));
+      return messagesOf([0, 3, 11, 13, 14, 15, 18].map((column) => fields[column]));
     }),
   jsonlog: (log) =>
     log.split("\n").flatMap((line) => {
       try {
-        const { timestamp, pid, error_severity, message, detail } = parseJson(line) as Record<
-          string,
-          unknown
-        >;
-        return messagesOf([timestamp, pid, error_severity, message, detail]);
+        const record = parseJson(line) as Record<string, unknown>;
+        return messagesOf(JSON_FIELDS.map((name) => record[name]));
       } catch {
         // The first line may lack its beginning, and the last its end.
         return [];
@@ -146,14 +163,16 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
     }),
 };
 
-function messagesOf([time, pid, severity, text, detail = ""]: readonly unknown[]): readonly Message[] {
-  if (typeof severity !== "string" || !/^\p{Lu}{3,14}$/u.test(severity)) return [];
+function messagesOf([time, pid, severity, ...texts]: readonly unknown[]): readonly Message[] {
+  if (typeof severity !== "string" || !/^[^\P{L}a-z]{2,16}$/u.test(severity)) return [];
   const origin = originOf(String(time), /^\d+$/.exec(String(pid))?.[0]);
-  return [
-    { origin, severity, text: String(text) },
-    { origin, severity: "DETAIL", text: String(detail) },
-  ];
+  return [severity, "DETAIL", "HINT", "CONTEXT"].flatMap((label, at) =>
+    texts[at] ? [{ origin, severity: label, text: String(texts[at]) }] : [],
+  );
 }
+
+/** Absent: `log_line_prefix` has no `%p`. */
+export const pidOf = ({ origin }: Message): string | undefined => /\[(\d+)\]/.exec(origin)?.[1];
 
 function originOf(prefix: string, pid: string | undefined): string {
   const time = TIME.exec(prefix)?.[0];

@@ -26,7 +26,10 @@ export function withLook(
   };
 }
 
-/** A server that refuses the login runs, and does not say as what. */
+/**
+ * A server that refuses the login runs, and does not say as what. The supervisor marks it with FATAL in any language; one of a release before
+ * 0.6.0 passes on the server's words, also those of one that shuts down.
+ */
 function mayWrite({ state, problem }: SourceHost): boolean {
   return state === "primary" || (state === "failed" && /FATAL: (?!.*shutting down)/.test(problem ?? ""));
 }

@@ -40,9 +40,16 @@ export interface Crowding {
   readonly connections?: Shortage & { readonly pooled?: number };
 }
 
-/** Whether a program was refused because the server has no connection left. */
+/** libpq speaks English to guacamole. After these words it passes on a server's severity and message, which are in any language. */
+export const REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server | pg_\w+: |$)/m;
+
+/**
+ * Whether a server has refused one of guacamole's logins for a reason that is not the login's own: it is full, or it starts or stops. libpq
+ * tells no SQLSTATE of a login, but any other refusal names the role, the database or the parameter in every language.
+ */
 export function lacksConnection(message: string): boolean {
-  return /connection slots are reserved|too many clients/.test(message);
+  const words = REFUSAL.exec(message)?.[1];
+  return words !== undefined && !/guacamole_|postgres|template1|max_wal_senders/.test(words);
 }
 
 /** One for the files, and one for WAL. */

@@ -1,10 +1,13 @@
 /**
- * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say, or a log in
- * another language or place, may be a fault of the host, which a clone would meet again hours later.
+ * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say, or a message in
+ * another language, may be a fault of the host, which a clone would meet again hours later.
  */
 
 /** Begins the `startProblem` of a server that has read its data. */
 export const ENDS_AT_START = "PostgreSQL ends at each start";
+
+/** Ends the `startProblem` of a server that has started once the changed parameters were left out. */
+export const RUNS_AS_BEFORE = "it runs with the old parameters; the configured ones need a restart";
 
 /** The messages of the C library, and of a tablespace without its directory. */
 const OF_HOST =

@@ -62,7 +62,7 @@ export function isStandbyKeptOut(
 /**
  * The name of a member whose stream, rewind or clone this primary has refused for too many clients. Null: there is none.
  *
- * @param isFull the primary's own member finds it full. That stands in for the refusal's words, which may be in any language.
+ * @param isFull the primary's own member finds it full. Then a stream that fails in any way counts.
  */
 export function memberCrowdedOut(
   state: ClusterState,

@@ -1,4 +1,5 @@
 /** Whether a subscription makes progress. PostgreSQL restarts a worker that fails, so one look between two attempts shows nothing. Pure. */
+import { type Message, pidOf } from "../../cluster/monitoring/server-messages.ts";
 import type { ProgressMarks, SubscriptionSample } from "../../cluster/replication/subscriptions.ts";
 
 /** What is remembered from look to look. */
@@ -55,23 +56,26 @@ function whyUnwell(sample: SubscriptionSample, isFailing: boolean, pidBefore: nu
   return null;
 }
 
-const NO_WORKER = /(?:WARNING|ERROR): {2}(out of (?:logical replication|background) worker slots.*)/;
+/** PostgreSQL translates neither the kind of a worker, nor the name of an origin or a parameter. */
+const WORKER_ENDED = /logical replication [\w ]*worker.*\(PID (\d+)\)/;
+const ORIGIN = /["«»„“]\s?pg_(\d+)/;
+const NO_WORKER = /max_logical_replication_workers|max_worker_processes/;
 
 /** The last error of a subscription's workers in PostgreSQL's log, without its details, which quote rows. Null: none is there. */
-export function errorIn(log: string, { id, name }: Pick<SubscriptionSample, "id" | "name">): string | null {
-  const lines = log.split("\n");
-  const pidOf = (line: string) => /\[(\d+)\]/.exec(line)?.[1];
-  const own = new Set(
-    lines.filter((line) => line.includes(`for subscription "${name}"`)).flatMap((line) => pidOf(line) ?? []),
-  );
-  for (let at = lines.length - 1; at >= 0; at -= 1) {
-    const line = lines[at] ?? "";
-    const error = /ERROR: {2}(.*)/.exec(line)?.[1];
-    if (error === undefined) continue;
+export function errorIn(log: readonly Message[], { id, name }: { id: number; name: string }): string | null {
+  const namesIt = (each?: Message) => each?.text.split(/\s?["«»„“]\s?/).includes(name) === true;
+  const naming = new Set(log.filter(namesIt).map(pidOf));
+  const workers = new Set(log.map(({ text }) => WORKER_ENDED.exec(text)?.[1]));
+  const error = log.findLast((each, at) => {
+    if (each.severity !== "ERROR") return false;
+    const pid = pidOf(each);
+    const after = log.slice(at + 1, at + 6).flatMap((next) => (pidOf(next) === pid ? next.text : []));
     // Other databases may have a subscription of the same name.
-    const context = lines.slice(at + 1, at + 6).filter((each) => pidOf(each) === pidOf(line));
-    const origin = /replication origin "pg_(\d+)/.exec(context.join("\n"))?.[1];
-    if (origin === undefined ? own.has(pidOf(line) ?? "") : Number(origin) === id) return error;
-  }
-  return NO_WORKER.exec(log)?.[1] ?? null;
+    const origin = ORIGIN.exec(after.join("\n").split(WORKER_ENDED, 1).join())?.[1];
+    if (origin !== undefined) return Number(origin) === id;
+    if (pid !== undefined) return naming.has(pid) && workers.has(pid);
+    return namesIt(log[at - 1]) && WORKER_ENDED.test(after[0] ?? "");
+  });
+  const lack = log.find((each, at) => each.severity === "WARNING" && NO_WORKER.test(log[at + 1]?.text ?? ""));
+  return (error ?? lack)?.text.replace(/\n.*/s, "") ?? null;
 }

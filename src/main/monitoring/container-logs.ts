@@ -9,8 +9,8 @@ import { MASK } from "../../cluster/spec/secrets.ts";
 import { checksLogOf } from "../../postgres/backup/check-copy.ts";
 import { withoutQuoted } from "../../postgres/backup/log-without-keys.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import { collectedLogs, nullIfAbsent } from "../../postgres/log-ends.ts";
 import type { StatePaths } from "../../supervisor/state-directory.ts";
-import { collectedLogs, nullIfAbsent } from "./log-ends.ts";
 import type { TailMessage } from "./log-tail.ts";
 import { type PgBackRestLogs, placePgBackRestLogs } from "./pgbackrest-logs.ts";
 

@@ -12,13 +12,13 @@ import { serverMessages } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import { runProgram } from "../../outside/program.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
+import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "../../postgres/log-ends.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import type { Environment, MemberConfig, PostgresConfig } from "../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { RELEASE } from "../version.ts";
-import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "./log-ends.ts";
 import { shownConfig } from "./shown-config.ts";
 import { type Content, type Source, supportFile } from "./support-file.ts";
 

@@ -1,7 +1,7 @@
 /** One log that another process writes, read message by message through its rotations. Unread messages wait in the file. */
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { nullIfAbsent } from "./log-ends.ts";
+import { nullIfAbsent } from "../../postgres/log-ends.ts";
 
 /** Of a longer message only the beginning is passed on: the cost of masking grows faster than the length. */
 export const MESSAGE_BYTES_MAX = 16 * 1024;

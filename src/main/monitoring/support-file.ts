@@ -9,7 +9,7 @@ import {
   logWithoutSecrets,
   textWithoutSecrets,
 } from "../../cluster/monitoring/without-secrets.ts";
-import { fromNextLine } from "./log-ends.ts";
+import { fromNextLine } from "../../postgres/log-ends.ts";
 
 const DEADLINE_MS = 4_000;
 

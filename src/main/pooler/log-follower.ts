@@ -4,9 +4,9 @@ import { lstat, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { FollowedLog, LogNews, LogPosition } from "../../agent/pooler/deallocate-watch.ts";
 import type { Log } from "../../base/log.ts";
+import { collectedLogs, nullIfAbsent } from "../../postgres/log-ends.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import { collectedLogs, nullIfAbsent } from "../monitoring/log-ends.ts";
 
 /** Of one file at one look. Of more, the newest count: their sessions still run. */
 export const READ_BYTES_MAX = 4 * 2 ** 20;

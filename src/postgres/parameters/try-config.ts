@@ -17,7 +17,9 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
+import { maskedText } from "../../cluster/spec/secrets.ts";
 import { type ProgramFailure, runProgram } from "../../outside/program.ts";
+import { withoutQuoted } from "../backup/log-without-keys.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 import { hasReachedData, layOutWithoutWal, withAnyData } from "./dry-start.ts";
 import { type ConfigPlaces, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
@@ -85,7 +87,7 @@ function commandLineOf(trial: Trial): readonly string[] {
 async function ask(trial: TrialUnderWay, name: string): Promise<Result<string, string>> {
   const { binDirectory, trialDirectory, signal } = trial;
   // What is said last counts.
-  const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`];
+  const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`, "-c", "lc_messages=C"];
   const command = [join(binDirectory, "postgres"), ...commandLineOf(trial), ...instead, "-C", name];
   const run = await runProgram({ command, signal });
   return run.ok ? ok(run.value.stdout.trim()) : err(whyFailed(run.error));
@@ -259,15 +261,16 @@ export function fitsMemory(neededBytes: number, totalBytes: number): Result<null
 }
 
 const NO_NEWS =
-  /^(?:skipping missing configuration file|starting PostgreSQL|listening on|redirecting log output|database system is shut down)|contains errors$/;
+  /^(?:skipping missing configuration file|starting PostgreSQL|listening on|(?:redirecting|ending|Future) log output|database system is shut down)|contains errors$/;
 
 /** Of what the program wrote, the words that say why; without prefixes, and without what it says in any case. */
 export function saidOf(stderr: string): string {
   const words = stderr.split("\n").flatMap((line) => {
     const said =
-      /(?:LOG|FATAL|ERROR|PANIC|HINT|DETAIL): {2}(.*)$/.exec(line)?.[1] ?? /^postgres: (.*)$/.exec(line)?.[1];
+      /(?:LOG|FATAL|ERROR|PANIC|HINT|DETAIL): {2}(.*)$/.exec(line)?.[1] ??
+      /^\S*postgres: (.*)$/.exec(line)?.[1];
     const isNews = said !== undefined && !NO_NEWS.test(said);
-    return isNews ? [said] : [];
+    return isNews ? [maskedText(withoutQuoted(said))] : [];
   });
   return words.slice(-6).join("; ");
 }

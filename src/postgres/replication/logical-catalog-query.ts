@@ -132,8 +132,9 @@ export const COPIES_QUERY = `
 
 /** The end of the server's log: the collector's file, or else the one beside guacamole's configuration. */
 export const LOG_TAIL_QUERY = `
-  SELECT pg_read_binary_file(path, greatest(0, (pg_stat_file(path, true)).size - 262144), 262144, true) AS tail
-  FROM coalesce(pg_current_logfile('stderr'), regexp_replace(current_setting('config_file'), '[.]conf$', '.log')) AS path`;
+  SELECT pg_read_binary_file(path, greatest(0, (pg_stat_file(path, true)).size - 262144), 262144, true) AS tail,
+    coalesce(substring(path FROM '[.](csv|json)$') || 'log', 'stderr') AS format
+  FROM coalesce(pg_current_logfile(), regexp_replace(current_setting('config_file'), '[.]conf$', '.log')) AS path`;
 
 const columnsOf = (columns: string) => `
   (SELECT json_object_agg(attname, json_build_object(

@@ -1,6 +1,7 @@
 import postgres from "postgres";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
+import { type LogFormat, type Message, messagesIn } from "../../cluster/monitoring/server-messages.ts";
 import { accessIn } from "../../cluster/replication/left-slots.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
@@ -236,9 +237,11 @@ export class Catalog {
   }
 
   /** Empty: the server logs elsewhere. */
-  async logTail(): Promise<string> {
-    const [row] = await this.#within((sql) => sql.unsafe<{ tail: Buffer | null }[]>(LOG_TAIL_QUERY));
-    return row?.tail?.toString() ?? "";
+  async logTail(): Promise<readonly Message[]> {
+    const [row] = await this.#within((sql) =>
+      sql.unsafe<{ tail: Buffer | null; format: LogFormat }[]>(LOG_TAIL_QUERY),
+    );
+    return messagesIn(row?.tail?.toString() ?? "", row?.format ?? "stderr");
   }
 
   /** As `keepPaused`. */

@@ -10,13 +10,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { Likeness, SourceHistory } from "../../cluster/site/following.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
-import { askInDatabase, type Guest } from "./guest-psql.ts";
+import { askInDatabase, type Guest, isKeptOut } from "./guest-psql.ts";
 
 /** Many records, with their checksums and times. */
 const SAMPLE_BYTES = 32_768;
-/** These do not pass by themselves. */
-export const KEPT_OUT =
-  /pg_hba\.conf|permission denied|does not exist|not currently accepting connections|authentication failed|no password supplied|valid client certificate/;
 
 type History = Pick<SourceHistory, "timeline" | "ancestors">;
 
@@ -91,7 +88,7 @@ export async function compareWithSource(
   let problem: string | null = null;
   for (const database of MEMBER_DATABASES) {
     const asked = await askInDatabase(guest, database, script);
-    if (!asked.ok && !KEPT_OUT.test(asked.error.why)) problem ??= asked.error.why;
+    if (!asked.ok && !(await isKeptOut(guest, database))) problem ??= asked.error.why;
     if (!asked.ok || asked.value.lines.length === 0) continue;
     const digests = asked.value.lines;
     if (samples.some(({ digest }, at) => digests[at] !== digest && digests[at] !== "gone"))

@@ -37,3 +37,14 @@ export function askInDatabase(
 ): Promise<PsqlResult> {
   return psql({ ...run, session: { kind: "guest", server: { ...server, database } }, script });
 }
+
+/**
+ * Whether the source keeps the login out of this database for good, by a rule or a privilege. A WAL sender for a database meets the same rules
+ * as a session but no limit of connections, and a plain one shows that the server takes the login at all.
+ */
+export async function isKeptOut(guest: Guest, database: string): Promise<boolean> {
+  if (!(await askAsStandby(guest, [])).ok) return false;
+  const session = { kind: "replication", server: { ...guest.server, database }, mode: "database" } as const;
+  const tried = await psql({ binDirectory: guest.binDirectory, signal: guest.signal, session, script: "" });
+  return !tried.ok && tried.error.exitCode !== undefined && !tried.error.why.includes("max_wal_senders");
+}

@@ -3,17 +3,18 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 import { MARKS_MAX, type SourceHost, type SourcePrimary } from "../../cluster/site/following.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
+import { REFUSAL } from "../../cluster/status/crowding.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
-import type { PsqlFailure } from "../psql.ts";
+import { isAccepting, type PsqlFailure } from "../psql.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { MARK_BYTES, markIn } from "../wal/timeline-mark.ts";
 import { segmentName, type WalForm } from "../wal/wal-segments.ts";
-import { KEPT_OUT } from "./compare-with-source.ts";
-import { askAsStandby, askBySql, type Guest } from "./guest-psql.ts";
+import { askAsStandby, askBySql, type Guest, isKeptOut } from "./guest-psql.ts";
 
 /** Once a primary is found, the others get this long. After a failover the old one is often silent, and must not hold up the news. */
 const OTHERS_MS = 1_000;
@@ -57,6 +58,12 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   const { host, port } = guest.server;
   const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
   const asked = await askAsStandby(guest, IDENTIFY);
+  if (!asked.ok && REFUSAL.test(asked.error.why)) {
+    // Members of every release know a server that runs by the word FATAL (`cluster/site/sightings.ts`).
+    const runs = await isAccepting({ ...guest, session: { kind: "replication", server: guest.server } });
+    const problem = asked.error.why.replace(/(?<=failed: )[^\sa-z:]+: /g, runs ? "FATAL: " : "");
+    return { host: { address, state: "failed", problem } };
+  }
   if (!asked.ok) return { host: { address, ...troubleOf(asked.error) } };
   const [, isInRecovery, system = "", segmentSize = "", pageSize = ""] = asked.value.lines;
   const [systemIdentifier = "", timelineText = "", position = ""] = system.split("|");
@@ -126,7 +133,8 @@ async function askAboutWal(
   const earlierMarks = marks.filter((each) => each.timeline !== timeline);
   const [checkpointed, oldest = ""] = [said("checkpoint"), said("oldest")];
   const isHidden =
-    said("reads") === "f" || (!asked.ok && lines.length === 0 && KEPT_OUT.test(asked.error.why));
+    said("reads") === "f" ||
+    (!asked.ok && lines.length === 0 && (await isKeptOut(guest, MEMBER_DATABASES[0])));
   return {
     mark: marks.find((each) => each.timeline === timeline)?.mark ?? null,
     ...(earlierMarks.length === 0 ? {} : { earlierMarks }),

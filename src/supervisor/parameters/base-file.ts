@@ -11,7 +11,6 @@ import { messageOf } from "../../base/message-of.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { askProgram } from "../../outside/program.ts";
-import { logWithoutKeys } from "../../postgres/backup/log-without-keys.ts";
 import { readFlatConfig } from "../../postgres/parameters/flat-config.ts";
 import { saidOf } from "../../postgres/parameters/try-config.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -101,7 +100,7 @@ export class BaseFile {
     const asked = await askProgram([program, "-D", paths.stateDirectory, ...options, "-C", "port"]);
     if (asked.ok) return null;
     if (!asked.error.stderr.includes("contains errors")) throw new Error(asked.error.message);
-    return saidOf(logWithoutKeys(asked.error.stderr));
+    return saidOf(asked.error.stderr);
   }
 
   #complain(error: unknown): void {

@@ -5,9 +5,10 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
 import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listening.ts";
-import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
+import type { PooledDatabase, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { Login } from "../../cluster/pooler/renewal.ts";
+import { lacksConnection, REFUSAL } from "../../cluster/status/crowding.ts";
 import { FENCE_MARK, READ_ONLY } from "../../cluster/status/read-only.ts";
 import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
 import {
@@ -17,8 +18,8 @@ import {
   STANDING_SIGNATURE,
 } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
-import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
-import { psql } from "../../postgres/psql.ts";
+import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { isAccepting, type PsqlRun, psql } from "../../postgres/psql.ts";
 import type { Logins } from "./login-watch.ts";
 import { ALL_LOGINS, ReadOnlyWatch } from "./read-only-watch.ts";
 
@@ -51,8 +52,15 @@ const checkQuery = (fence: string) => `RESET ${READ_ONLY};
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
 const TAKES_NO_WRITES = "the server that it leads to is read-only";
-const REFUSED = /authentication failed|certificate|unknown ca/;
-const CROWDED = /too many (clients|connections)|connection slots/;
+/** PostgreSQL names the role in every language. A missing rule is no matter of the password. The other words are OpenSSL's. */
+const REFUSED = new RegExp(`^(?!.*pg_hba).*\\W${POOLER_ROLE}[^\\w.]|certificate|unknown ca`, "s");
+/** PgBouncer cuts a server's message short, but not before so many characters. */
+const WORDS_KEPT = 24;
+/** Most failures pass sooner, and a failover has no time to spare for a program. */
+const UNEXPLAINED_MS = 1_000;
+
+/** For `psql`, straight to a server. */
+export type PoolerLogin = Pick<PsqlRun, "binDirectory" | "session">;
 
 export class PoolerCheck {
   readonly readOnly = new ReadOnlyWatch();
@@ -71,6 +79,9 @@ export class PoolerCheck {
   #round = 0;
   #isUnderWay = false;
   #isTryingReaders = false;
+  #isExplaining = false;
+  /** How the messages begin with which a server has said that it is full. */
+  readonly #crowdedWords = new Set<string>();
   #hasStanding = false;
   #hasPassed = false;
 
@@ -150,12 +161,26 @@ export class PoolerCheck {
       // A timer may end a little early.
       const isSilent = this.#clock.nowMs() - beganAtMs >= 0.9 * ANSWER_MS;
       const borneMs = Math.max(FAILING_MS, isSilent ? patienceMs + NEXT_CHECK_MS : 0);
+      const kind = [...this.#crowdedWords].some((words) => why.includes(words)) ? "crowded" : kindOf(why);
       if (round === this.#round)
-        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs, borneMs, kind: kindOf(why) };
+        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs, borneMs, kind };
       return null;
     } finally {
       this.#isUnderWay = false;
     }
+  }
+
+  /** PgBouncer repeats a server's refusal without its SQLSTATE, so the server is asked how it says that it is full. Never rejects. */
+  async explain(login: PoolerLogin): Promise<void> {
+    const failure = this.#failure;
+    if (this.#isExplaining || failure?.kind !== "other") return;
+    if (this.#clock.nowMs() - failure.sinceMs < UNEXPLAINED_MS) return;
+    this.#isExplaining = true;
+    const run = { ...login, deadlineMs: ANSWER_MS };
+    const ran = await psql({ ...run, script: "" });
+    if (!ran.ok && lacksConnection(ran.error.why) && (await isAccepting(run)))
+      this.#crowdedWords.add(REFUSAL.exec(ran.error.stderr)?.[1]?.slice(0, WORDS_KEPT) ?? ran.error.why);
+    this.#isExplaining = false;
   }
 
   /** Whether readers could log in. It matters only while writers' queries fail. Never rejects. */
@@ -209,7 +234,6 @@ export class PoolerCheck {
 /** PgBouncer passes on the server's words. */
 function kindOf(why: string): PoolerFailure["kind"] {
   if (why.endsWith(TAKES_NO_WRITES)) return "read-only";
-  if (CROWDED.test(why)) return "crowded";
   return REFUSED.test(why) ? "refused" : "other";
 }
 
@@ -219,12 +243,10 @@ function kindOf(why: string): PoolerFailure["kind"] {
  */
 export async function tryServer(
   settings: PoolerSettings,
-  server: PooledServer,
-  { directory, binDirectory }: { readonly directory: string; readonly binDirectory: string },
+  login: PoolerLogin,
 ): Promise<"writable" | "refuses" | "other"> {
-  const session = { kind: "pooler", login: loginEnvironment(settings, server, directory) } as const;
   const script = [`SELECT NOT pg_catalog.pg_is_in_recovery() AND NOT ${isFenced(settings)}`];
-  const ran = await psql({ binDirectory, session, script, deadlineMs: ANSWER_MS });
+  const ran = await psql({ ...login, script, deadlineMs: ANSWER_MS });
   if (ran.ok) return ran.value.lines[0] === "t" ? "writable" : "other";
   return REFUSED.test(ran.error.message) ? "refuses" : "other";
 }

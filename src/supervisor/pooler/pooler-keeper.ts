@@ -16,11 +16,12 @@ import {
 import { trustIdOf } from "../../cluster/pooler/server-trust.ts";
 import { signalProcess } from "../../outside/own-processes.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
+import { loginEnvironment } from "../../postgres/pooler/render-pooler.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
 import type { PoolRenewal } from "./pool-renewal.ts";
-import { tryServer } from "./pooler-check.ts";
+import { type PoolerLogin, tryServer } from "./pooler-check.ts";
 import { PoolerConsole, socketOf } from "./pooler-console.ts";
 import { PoolerFiles, type Start } from "./pooler-files.ts";
 import { PoolerPort } from "./pooler-port.ts";
@@ -284,6 +285,7 @@ export class PoolerKeeper {
 
   async #keepPort(steering: PoolerSteering, settings: PoolerSettings): Promise<void> {
     const { check } = steering;
+    if (check.hasFailed) void check.explain(this.#login(settings, settings.primary));
     const isPaused = steering.isPaused || this.#pause.wanted !== null;
     const others = this.#isAlone(settings) ? null : this.#others;
     const wasClosed = this.#port.closedFor !== null;
@@ -364,7 +366,7 @@ export class PoolerKeeper {
     this.#steering?.pauseAtOnce();
     this.#wake();
     // Somebody may have ended only that session.
-    void this.#try(settings, settings.primary).then((found) => {
+    void tryServer(settings, this.#login(settings, settings.primary)).then((found) => {
       if (found === "other") return;
       this.#pause.endOwn();
       this.#wake();
@@ -373,14 +375,15 @@ export class PoolerKeeper {
 
   /** The one server that accepts writes, as a driver with all hosts in its string finds it. Null: there is none, or there are two. */
   async #findPrimary(settings: PoolerSettings): Promise<PooledServer | null> {
-    const answers = await Promise.all(settings.servers.map((server) => this.#try(settings, server)));
+    const logins = settings.servers.map((server) => this.#login(settings, server));
+    const answers = await Promise.all(logins.map((login) => tryServer(settings, login)));
     const [found = null, second] = settings.servers.filter((_server, at) => answers[at] === "writable");
     return second === undefined ? found : null;
   }
 
-  #try(settings: PoolerSettings, server: PooledServer): ReturnType<typeof tryServer> {
-    const { binDirectory } = this.#options.installation;
-    return tryServer(settings, server, { directory: this.#files.directory, binDirectory });
+  #login(settings: PoolerSettings, server: PooledServer): PoolerLogin {
+    const login = loginEnvironment(settings, server, this.#files.directory);
+    return { binDirectory: this.#options.installation.binDirectory, session: { kind: "pooler", login } };
   }
 
   #crashed(lastWords: string): void {

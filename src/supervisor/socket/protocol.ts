@@ -177,6 +177,7 @@ export interface SupervisorReport {
   readonly lastExit: {
     readonly code: number | null;
     readonly signal: string | null;
+    /** Empty since release 0.6.0: no member reads it. */
     readonly logTail: string;
     /** The line of it that says why. Absent: none does. */
     readonly fatal?: string;

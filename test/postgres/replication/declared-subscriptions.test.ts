@@ -115,7 +115,9 @@ describePrimary(
       await until("it has stopped", async () => (await state())?.isRunning === false || null);
       sql("shop", "CREATE TABLE bulk AS SELECT generate_series(1, 50000)");
       expect((await state())?.behindBytes).toBeGreaterThan(1_000_000);
-      expect(await primary.catalog.logTail()).toContain('for subscription "all"');
+      expect((await primary.catalog.logTail()).map(({ text }) => text).join()).toContain(
+        'for subscription "all"',
+      );
     });
 
     test("another of the same name gets a slot of its own (L8)", async () => {

@@ -271,7 +271,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   s3: [...e2e("s3", "repository-host"), ...using(LATER, e2e("repository-host"))],
   pooler: e2e(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
-    "closed-ports",
+    ...["closed-ports", "full-server"],
     "failing-dns",
     "ipv6",
     "copies-and-cancels",

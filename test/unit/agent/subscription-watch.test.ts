@@ -49,7 +49,7 @@ async function troublesAfter(featureLevel: number, looks: readonly (ExposedTable
       },
       slotHolders: async () => [],
       dropSlots: async () => err("none is left"),
-      logTail: async () => "",
+      logTail: async () => [],
       close: async () => {},
     },
     status: () => statusOf(M1, PRIMARY),

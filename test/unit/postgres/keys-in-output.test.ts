@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { logWithoutKeys } from "../../../src/postgres/backup/log-without-keys.ts";
 import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
+import { saidOf } from "../../../src/postgres/parameters/try-config.ts";
 import { verbatim, wording } from "../../support/wording/wording.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {
@@ -31,10 +31,11 @@ test("the end of PostgreSQL's log is passed on without commands, their output an
     "[9] PANIC:  could not locate a valid checkpoint record",
     "/usr/bin/postgres: error while loading shared libraries: libicu.so",
   ];
-  expect(logWithoutKeys(log.join("\n")).split("\n")).toEqual([
-    '[7] LOG:  parameter "archive_command" changed to ***',
-    verbatim("[8] DETAIL:  The failed archive command was: ***"),
-    "[9] FATAL:  recovery_end_command ***",
-    ...log.slice(-2),
+  expect(saidOf(log.join("\n")).split("; ")).toEqual([
+    'parameter "archive_command" changed to ***',
+    verbatim("The failed archive command was: ***"),
+    "recovery_end_command ***",
+    "could not locate a valid checkpoint record",
+    "error while loading shared libraries: libicu.so",
   ]);
 });

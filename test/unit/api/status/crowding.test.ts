@@ -43,6 +43,7 @@ function warningsOf(m1: Partial<MemberStatus>) {
 }
 
 const NO_SENDER = "number of requested standby connections exceeds max_wal_senders (currently 10)";
+const refusal = (words: string) => `connection to server at "m1", port 5432 failed: ${words}`;
 const FULL = { connections: { allowed: 97, used: 97 } };
 
 test("the warning comes when the standbys and a clone would not all find room", () => {
@@ -80,7 +81,13 @@ test("the newest consumers go for a member that finds no sender, and no more tha
 });
 
 test("an idle session goes only for a rewind that was refused, while the server is full", () => {
-  const refused = { reason: "starting", detail: "pg_rewind: FATAL:  sorry, too many clients already" };
+  const refused = { reason: "starting", detail: `pg_rewind: ${refusal("ВАЖНО:  слишком много клиентов")}` };
+  for (const other of [
+    "FATAL:  Datenbank »postgres« existiert nicht",
+    "SSL error: bad certificate",
+    "Connection refused",
+  ])
+    expect(ended({ ...refused, detail: `pg_rewind: ${refusal(other)}` }, crowd(0, FULL))).toEqual([]);
   expect(ended(refused, crowd(0, FULL))).toEqual([99]);
   expect(ended(refused, crowd(0))).toEqual([]);
   expect(ended(refused, crowd(0, { ...FULL, idleSession: null }))).toEqual([]);
@@ -94,11 +101,14 @@ test("stalled logins are ended only for a member that the primary has refused", 
     return memberCrowdedOut(stateOf(), observations, M1, isFull);
   };
   const refused = (why: string) => ({ obstacles: { upstream: { address: "m1:5432", why } } });
-  const tooMany = "FATAL:  sorry, too many clients already";
+  const tooMany = refusal("FATAL:  tut mir leid, schon zu viele Verbindungen");
   expect(crowdedOut(refused(tooMany))).toBe("m2");
   expect(crowdedOut({ detail: `pg_rewind: ${tooMany}` })).toBe("m2");
-  expect(crowdedOut({ detail: `pg_basebackup: ${tooMany}` })).toBe("m2");
-  expect(crowdedOut(refused("FATAL:  tut mir leid, schon zu viele Verbindungen"), true)).toBe("m2");
+  expect(crowdedOut({ detail: `pg_basebackup: ${tooMany} pg_basebackup: removing "/postgres/data"` })).toBe(
+    "m2",
+  );
+  expect(crowdedOut(refused("no connection within 5 s"), true)).toBe("m2");
+  expect(crowdedOut(refused(refusal("FATAL:  Passwort für »guacamole_replicator« falsch")))).toBeNull();
   expect(crowdedOut(refused("certificate has expired"))).toBeNull();
   expect(crowdedOut(refused(tooMany), true, false)).toBeNull();
   expect(crowdedOut({ reason: "connecting" }, true)).toBeNull();

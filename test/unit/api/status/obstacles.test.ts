@@ -5,6 +5,7 @@ import { describeObstacles, wayPastObstacles } from "../../../../src/api/status/
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
+import { RUNS_AS_BEFORE } from "../../../../src/cluster/status/start-failure.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
@@ -110,11 +111,12 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   } as const;
   const ofWal = { lowDisks: [{ ...full, places: ["wal"] }] } as const;
   const ofBackups = { lowDisks: [{ ...full, places: ["backups"] }] } as const;
-  expect(hintOf({ startProblem: "could not write lock file: No space left on device" })).toContain(
-    wording("free-space"),
-  );
+  const ofSharedMemory = "could not resize shared memory segment: No space left on device";
+  expect(hintOf({ startProblem: ofSharedMemory })).toContain(wording("if-that-is-parameter"));
   expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain(wording("free-space"));
-  expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith(wording("correct-parameter"));
+  expect(hintOf({ ...ofBackups, startProblem: `no huge pages; ${RUNS_AS_BEFORE}` })).toStartWith(
+    wording("correct-parameter"),
+  );
   const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
   expect(way(seeing({}, ofWal))).toBe(
     wording("enlarge-full-disk", "m2", wording("usual-remedy-otherwise", "usual")),

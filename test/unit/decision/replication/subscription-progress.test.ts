@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { messagesIn } from "../../../../src/cluster/monitoring/server-messages.ts";
 import type { SubscriptionSample } from "../../../../src/cluster/replication/subscriptions.ts";
 import { withoutRemovedSlots } from "../../../../src/decision/replication/plan-declared-slots.ts";
 import {
@@ -52,19 +53,35 @@ test("one error, a failover of its publisher, a quiet one and a pause are no sta
   expect(stallOf(() => ({ pid: null, isEnabled: false }))).toBeNull();
 });
 
-test("the error is its own worker's, and no other session's or namesake's", () => {
-  const log = [
-    '[1] LOG:  logical replication apply worker for subscription "orders" has started',
-    "[1] ERROR:  could not connect to the publisher",
-    '[2] LOG:  logical replication apply worker for subscription "orders" has started',
-    "[2] ERROR:  duplicate key",
-    "[2] DETAIL:  Key (id)=(1) already exists.",
-    '[2] CONTEXT:  processing remote data for replication origin "pg_8" during message type "INSERT"',
-    "[3] ERROR:  division by zero",
-  ].join("\n");
+const ended = (pid: number) =>
+  `background worker "logical replication worker" (PID ${pid}) exited with exit code 1`;
+const WORKERS_LOG = [
+  '[1] LOG:  logical replication apply worker for subscription "orders" has started',
+  "[1] ERROR:  could not connect to the publisher",
+  `[9] LOG:  ${ended(1)}`,
+  '[2] LOG:  logical replication apply worker for subscription "orders" has started',
+  "[2] ERROR:  duplicate key",
+  "[2] DETAIL:  Key (id)=(1) already exists.",
+  '[2] CONTEXT:  processing remote data for replication origin "pg_8" during message type "INSERT"',
+  `[9] LOG:  ${ended(2)}`,
+  '[3] LOG:  statement: SELECT 1/0 FROM "orders"',
+  "[3] ERROR:  division by zero",
+].join("\n");
+
+test.each([
+  ["with", WORKERS_LOG],
+  ["without", WORKERS_LOG.replace(/^\[\d\] /gm, "")],
+])("the error is its own worker's, and no other session's or namesake's, %s process ids", (_ids, text) => {
+  const log = messagesIn(text, "stderr");
   expect(errorIn(log, WELL)).toBe(verbatim("could not connect to the publisher"));
   expect(errorIn(log, { id: 8, name: "orders" })).toBe("duplicate key");
   expect(errorIn(log, { id: 9, name: "other" })).toBeNull();
+});
+
+test("a lack of workers is known by the parameter in its hint", () => {
+  const log =
+    "[4] WARNUNG:  alle Slots belegt\n[4] TIPP:  Sie müssen max_logical_replication_workers erhöhen.";
+  expect(errorIn(messagesIn(log, "stderr"), WELL)).toBe("alle Slots belegt");
 });
 
 test("a slot's removal is forgotten once it is done", () => {

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
-import { readLogEnd } from "../../../../src/main/monitoring/log-ends.ts";
 import { shownConfig } from "../../../../src/main/monitoring/shown-config.ts";
 import { supportFile } from "../../../../src/main/monitoring/support-file.ts";
 import { systemClock } from "../../../../src/main/process/system-clock.ts";
+import { readLogEnd } from "../../../../src/postgres/log-ends.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "support-file-"));

@@ -2,7 +2,7 @@
 import { constants } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
+import { type LogFormat, type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
 
 const LIST_BYTES_MAX = 8_192;
 
@@ -68,6 +68,17 @@ export async function collectedLogs(
       path: resolve(dataDirectory, path),
     }),
   );
+}
+
+/** The last messages that the logging collector has of the server that started last. */
+export async function collectedMessages(
+  dataDirectory: string,
+  bytesMax: number,
+): Promise<readonly Message[]> {
+  const [file] = await collectedLogs(dataDirectory);
+  const log = file ? messagesIn((await readLogEnd([file.path], bytesMax))?.text ?? "", file.format) : [];
+  // The file may have earlier runs. Each begins with the server's version, which is not translated.
+  return log.slice(log.findLastIndex(({ text }) => text.includes(", compiled by ")) + 1);
 }
 
 export function nullIfAbsent(error: NodeJS.ErrnoException): null {

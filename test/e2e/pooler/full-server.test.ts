@@ -1,0 +1,74 @@
+/** A pooler that finds its server full keeps its clients, in whichever language the server says so. */
+
+import { afterAll, expect } from "bun:test";
+import { rmSync } from "node:fs";
+import { openSession } from "../../../src/postgres/own-session.ts";
+import { describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { bringUpPooled, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { nextPort } from "../../support/ports-in-turn.ts";
+import { makeLocales, RUSSIAN, TRANSLATED } from "../../support/postgres/languages.ts";
+
+const refusal =
+  NamespaceNetwork.refusal() ??
+  whyNoPgBouncer() ??
+  (TRANSLATED === undefined ? "no PostgreSQL has translations" : null);
+const network = refusal === null ? new NamespaceNetwork(3) : null;
+const locales = makeLocales();
+afterAll(() => {
+  network?.remove();
+  rmSync(locales, { recursive: true });
+});
+
+describeLife(
+  "poolers of a server that speaks Russian",
+  () => {
+    const hosts = network?.hosts.map((host) => ({
+      ...host,
+      enter: [...host.enter, "env", `LOCPATH=${locales}`],
+    }));
+    const cluster = makeCluster(3, TRANSLATED, hosts);
+    for (const member of cluster.members) cluster.addPooler(member, nextPort(), pgBouncerProgram());
+    return cluster;
+  },
+  (part) => {
+    part("one that gets no connection goes on listening, although the others serve", async (life) => {
+      await bringUpPooled(life);
+      await life.command("config", "set", `lc_messages=${RUSSIAN}`);
+      const [primary, m2] = [await life.primary(), life.cluster.member("m2")];
+      const place = {
+        socketDirectory: primary.socketDirectory,
+        port: primary.postgresPort,
+        user: "postgres",
+        database: "postgres",
+      };
+      const ofM2 = `usename = 'guacamole_pooler' AND client_addr = '${m2.host.address}'`;
+      const others = `SELECT count(*)::int AS n FROM pg_stat_activity WHERE backend_type = 'client backend' AND (${ofM2}) IS NOT TRUE`;
+      const sessions = [openSession(place, { idleTimeout: 0 })];
+      const ask = async (query: string) => (await sessions.at(-1)?.unsafe(query))?.[0]?.["n"];
+      const poolers = async () => (await life.now()).members.map(({ pooler }) => pooler);
+      try {
+        await life.until("its queries fail", async () => {
+          // Of 100 connections, the last three are the superuser's.
+          for (;;) {
+            await ask(`SELECT pg_terminate_backend(pid, 1000) FROM pg_stat_activity WHERE ${ofM2}`);
+            if ((await ask(others)) >= 98) break;
+            sessions.push(openSession(place, { idleTimeout: 0 }));
+          }
+          return (await poolers())[1]?.problem?.includes("подключени") === true;
+        });
+        // Any other failure closes the port within this time.
+        for (let second = 0; second < 8; second += 1) {
+          await Bun.sleep(1_000);
+          expect((await poolers()).map((each) => each?.state)).toEqual(["serving", "failing", "serving"]);
+        }
+        expect(life.countEvents(m2, "supervisor.pooler.port-closed")).toBe(0);
+      } finally {
+        await Promise.all(sessions.map((each) => each.end()));
+      }
+      await untilPooled(life);
+    });
+  },
+  refusal,
+);
