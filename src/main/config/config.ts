@@ -1,6 +1,6 @@
-import { isIP } from "node:net";
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../../base/ids.ts";
+import { parseIpAddress } from "../../base/ip-network.ts";
 import { nearest } from "../../base/nearest.ts";
 import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../../base/nesting.ts";
 import { plainValue } from "../../base/plain-text.ts";
@@ -394,7 +394,7 @@ class Reader {
 /** A host name is not resolved for this, since the file must be readable without DNS. The host's own address stands in for it. */
 function needsIpv6(advertise: string | null, firstAddress: string | null): boolean {
   const host = parseHostPort(advertise ?? "")?.host ?? "";
-  return isIP(isIP(host) === 0 ? (firstAddress ?? "") : host) === 6;
+  return (parseIpAddress(host) ?? parseIpAddress(firstAddress ?? ""))?.length === 16;
 }
 
 /** A folder may be called so, and then it is another one than the one that is meant. */

@@ -1,6 +1,6 @@
 import { lookup } from "node:dns/promises";
-import { isIPv4, isIPv6 } from "node:net";
 import { BESIDE_PATRONI } from "../../api/server/listen-api.ts";
+import { parseIpAddress } from "../../base/ip-network.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
@@ -93,7 +93,7 @@ export async function examineAddresses({
     const detail = `${unknown.join(", ")} cannot be resolved on this host, and other hosts are told to connect to it`;
     return [{ subject, state: "wrong", detail, hint: "Correct advertise, or the name's entry in DNS." }];
   }
-  const ipv6Only = found.filter(({ addresses }) => addresses.every(isIPv6)).map(({ host }) => host);
+  const ipv6Only = found.filter(({ addresses }) => !addresses.some(isIPv4)).map(({ host }) => host);
   const deaf = endpoints
     .filter(
       ({ listen, advertise }) =>
@@ -139,6 +139,10 @@ async function addressesOf(host: string): Promise<readonly string[]> {
     // For whatever reason: nobody can connect to it.
     return [];
   }
+}
+
+function isIPv4(address: string): boolean {
+  return parseIpAddress(address)?.length === 4;
 }
 
 function isLoopback(address: string): boolean {
