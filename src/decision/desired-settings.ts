@@ -189,6 +189,14 @@ function keepsLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): b
   );
 }
 
+/**
+ * Most errors of a recovery have no SQLSTATE of their own, so only their words tell damaged data from a fault of the host. A standby that
+ * keeps failing is therefore started with a log that guacamole can read. The operator's settings return by a reload once it has started.
+ */
+const READABLE_LOG = { lc_messages: "C", log_destination: "stderr" };
+/** So many failed starts are logged as the operator has chosen. */
+const STARTS_WITH_OWN_LOG = 5;
+
 function settings(
   view: MemberView,
   role: HbaRole,
@@ -196,7 +204,9 @@ function settings(
   synchronousStandbyNames: ManagedSettings["synchronousStandbyNames"],
 ): ManagedSettings {
   const { spec } = view.state;
-  const parameters = parametersOf(spec.postgres?.parameters, view.selfId, role);
+  const given = parametersOf(spec.postgres?.parameters, view.selfId, role);
+  const isFailing = role === "standby" && view.failedStarts >= STARTS_WITH_OWN_LOG;
+  const parameters = isFailing ? { ...given, ...READABLE_LOG } : given;
   const name = memberName(view.state, view.selfId);
   const access =
     view.takesAccess === false

@@ -1,6 +1,6 @@
 /**
- * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say, or a message in
- * another language, may be a fault of the host, which a clone would meet again hours later.
+ * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say
+ * may be a fault of the host, which a clone would meet again hours later. They are English by then (`READABLE_LOG` in `desired-settings.ts`).
  */
 
 /** Begins the `startProblem` of a server that has read its data. */

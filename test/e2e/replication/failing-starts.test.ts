@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 
 const CLONES = "supervisor.clone.started";
+const LOG_SETTINGS = "SELECT current_setting('lc_messages'), current_setting('log_destination')";
 const ENDS = "supervisor.postmaster.exited";
 
 describeLife(
@@ -15,6 +16,8 @@ describeLife(
   (part) => {
     part("keep their data while a directory is missing, and commits go on when it is back", async (life) => {
       await life.bringUp();
+      // With these settings PostgreSQL says nothing that guacamole could read.
+      await life.command("config", "set", "lc_messages=C.UTF-8", "log_destination=");
       await life.startWriting();
       const standbys = await life.standbys();
       const counts = (event: string) => standbys.map((each) => life.countEvents(each, event));
@@ -38,6 +41,11 @@ describeLife(
       await life.untilWhole();
       await life.untilWritesGoOn();
       await life.expectNothingLost();
+      for (const standby of standbys)
+        await life.until(
+          "it has the operator's settings again",
+          async () => (await life.sql(standby, LOG_SETTINGS)) === "C.UTF-8|",
+        );
       expect(counts(CLONES)).toEqual(clones);
     });
 
