@@ -17,7 +17,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       regex`backup: ${wordingLike("last-succeeded-at", /\S+/)}.*${wordingLike("render-jobs-next-is-due-at", /\S+T02:00:00/)}`,
     );
     expect(shown).toMatch(
-      regex`rehearsal: ${wording("none-has-succeeded-yet")}${wordingLike("render-jobs-next-is-due-at", /\S+T04:00:00/)}`,
+      regex`restore test: ${wording("none-has-succeeded-yet")}${wordingLike("render-jobs-next-is-due-at", /\S+T04:00:00/)}`,
     );
   });
 

@@ -117,7 +117,7 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
       case "run": {
         const { step } = decision;
         if (done !== undefined)
-          throw new Error(`${done} has ended well, but pgBackRest's info does not show it`);
+          throw new Error(`${done} succeeded, but 'pgbackrest info' does not show the stanza`);
         await ask(supervisor, { kind: "change-stanza", tool, step, system });
         log.info("stanza.changed", { stanza: tool.stanza, step });
         return this.#settle(task, step);

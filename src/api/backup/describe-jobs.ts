@@ -5,7 +5,7 @@ import { JOBS, type Job, type JobResult, retryAtMs } from "../../cluster/backup/
 import type { ClusterState } from "../../cluster/state.ts";
 import { isOwed } from "../../decision/backup/decide-job.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { toInstant } from "../http/instant.ts";
+import { toInstant, toSecond } from "../http/instant.ts";
 import { lineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";
 import type { JobDocument } from "./job-documents.ts";
@@ -13,6 +13,7 @@ import type { JobDocument } from "./job-documents.ts";
 const GRACE_MS_MIN = 60_000;
 const GRACE_MS_MAX = 3_600_000;
 
+const JOB_NAMES = { backup: "backup", rehearsal: "restore test" } as const;
 const COMMANDS = { backup: "guacamole backup create", rehearsal: "guacamole backup rehearse" } as const;
 
 /** Null: none has run, and there is no schedule. */
@@ -52,13 +53,13 @@ function describeFailure({ spec, jobs, following }: ClusterState, job: Job): War
   if (record.failed === undefined || (job === "backup" && !isScheduled)) return [];
   const { endedAtMs, line, operationId } = record.failed;
   const retryMs = isScheduled ? retryAtMs(job, record) : Infinity;
-  const again = retryMs === Infinity ? "" : ` It is tried again by ${toInstant(retryMs)}.`;
+  const again = retryMs === Infinity ? "" : ` It will be retried by ${toSecond(retryMs)}.`;
   return [
     {
       code: `${job}-failed`,
       reporters: [],
-      text: `The last ${job} failed at ${toInstant(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${again}`,
-      hint: `'guacamole operation show ${operationId}' has its log. Remove the cause, and run '${COMMANDS[job]}'${following == null ? "" : " when this site writes again"}.`,
+      text: `The last ${JOB_NAMES[job]} failed at ${toSecond(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${again}`,
+      hint: `'guacamole operation show ${operationId}' shows its log. Fix the cause, then run '${COMMANDS[job]}'${following == null ? "" : " once this site is the primary site again"}.`,
     },
   ];
 }
@@ -83,13 +84,13 @@ function describeOverdue(
   const last =
     succeeded === undefined
       ? "None has ever succeeded"
-      : `The last one succeeded at ${toInstant(succeeded.endedAtMs)}, and took ${formatDuration(tookMs(succeeded))}`;
+      : `The last one succeeded at ${toSecond(succeeded.endedAtMs)}, and took ${formatDuration(tookMs(succeeded))}`;
   return [
     {
       code: `${job}-overdue`,
       reporters: [],
-      text: `A ${job} was due at ${toInstant(dueMs)}, and ${runs ? "one is still running" : "none has succeeded since"}. ${last}.`,
-      hint: `The schedule needs a Raft leader and a primary. 'guacamole operation list' shows the attempts, and '${COMMANDS[job]}' makes one now.`,
+      text: `A ${JOB_NAMES[job]} was due at ${toSecond(dueMs)}, and ${runs ? "one is still running" : "none has succeeded since"}. ${last}.`,
+      hint: `The schedule needs a Raft leader and a primary. 'guacamole operation list' shows the attempts, and '${COMMANDS[job]}' starts one now.`,
     },
   ];
 }
@@ -102,17 +103,17 @@ export function describeOwedBackup(snapshot: ClusterSnapshot): Warning[] {
   const statuses = state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);
   if (!isOwed({ state, statuses }, "backup")) return [];
   const since =
-    record.isOwedToPromotion === true ? "this site has taken over" : "the major of PostgreSQL has changed";
+    record.isOwedToPromotion === true ? "this site was promoted" : "PostgreSQL's major version changed";
   const running = state.operations.find(({ kind, status }) => kind === "backup" && status === "running");
   return [
     {
       code: "backup-outdated",
       reporters: [],
-      text: `No backup has been made since ${since}, and earlier ones do not lead to the present.`,
+      text: `No backup has been taken since ${since}. Earlier backups cannot restore the current data.`,
       hint:
         running === undefined
-          ? `One begins by itself once WAL is archived, unless it was cancelled. '${COMMANDS.backup} --type full' makes one now.`
-          : `One is being made: 'guacamole operation show ${running.id}'.`,
+          ? `A backup starts automatically once WAL is archived, unless it was cancelled. '${COMMANDS.backup} --type full' starts one now.`
+          : `A backup is running: 'guacamole operation show ${running.id}'.`,
     },
   ];
 }

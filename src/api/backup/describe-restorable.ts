@@ -9,7 +9,7 @@ import {
   seenPrimary,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
-import { toInstant } from "../http/instant.ts";
+import { toInstant, toSecond } from "../http/instant.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";
 
@@ -40,16 +40,14 @@ export function describeRestorable(
   const archives =
     reign !== null && seenPrimary(snapshot) !== null && !statusOf(snapshot, reign.primaryId)?.archiveFailure;
   const lack = lackOf(name, verdict);
-  const awaited = verdict.restorable === null ? "a backup" : "the replacement of the history";
+  const awaited = verdict.restorable === null ? "a backup" : "the last restore or data loss";
   const sentences =
     restorable === null
-      ? [
-          `${NOT_KNOWN}: ${lack ?? `no WAL from after ${awaited} is known to be archived yet. ${WHEN_ARCHIVED}`}.`,
-        ]
+      ? [`${NOT_KNOWN}: ${lack ?? `no WAL has been seen in the archive since ${awaited}. ${WHEN_ARCHIVED}`}.`]
       : [
-          `restore_command has returned the WAL for that on ${name}.`,
+          `Checked on ${name}.`,
           ...doubtsOf(snapshot, isUnlisted),
-          ...(lack === null ? [] : [`Beyond that, ${lack}.`]),
+          ...(lack === null ? [] : [`For later times, ${lack}.`]),
           ...(archives ? [] : [NOT_ARCHIVING]),
         ];
   // A replacement before the oldest backup that counts takes nothing away.
@@ -61,13 +59,13 @@ export function describeRestorable(
 function doubtsOf(snapshot: ClusterSnapshot, isUnlisted: boolean): readonly string[] {
   const { reign, jobs } = snapshot.state;
   const failures = [
-    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.archiveFailure ? ["archiving fails"] : []),
+    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.archiveFailure
+      ? ["WAL archiving is failing"]
+      : []),
     ...(jobs?.backup?.failed === undefined ? [] : ["the last backup failed"]),
     ...(isUnlisted ? ["a host could not list the backups"] : []),
   ];
-  return failures.length === 0
-    ? []
-    : [`That was an earlier check, and the storage may be unreadable now: ${failures.join(", and ")}.`];
+  return failures.length === 0 ? [] : [`The storage may be unreadable now: ${failures.join(", and ")}.`];
 }
 
 /** The archive does not give back a file that a backup needs, and that is older than the last one it took. */
@@ -85,21 +83,20 @@ export function describeUnreturnedWal(snapshot: ClusterSnapshot): ClusterDocumen
 
 function wayOutOf({ wal, member, refused }: NonNullable<RestoreVerdict["missing"]>): string {
   if (refused === undefined)
-    return `Try restore_command with that file on ${member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups from before it. If it is lost, make a new backup.`;
+    return `Try restore_command with that file on ${member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups that are older than it. If it is lost, run 'guacamole backup create'.`;
   const moved = `move ${wal} out of the archive. It is then archived again, as long as a member has it.`;
   switch (refused.result) {
     case "cut-short":
       return `The archive has only the beginning of that file. ${refused.member} has all of it, but archive_command does not replace the short one: ${moved}`;
     case "other":
-      return `The archive has other contents under that name than ${refused.member}, and nothing was overwritten. If the archive belongs to this cluster alone, ${moved}`;
+      return `The archive's copy of that file differs from the one on ${refused.member}, and nothing was overwritten. If the archive belongs to this cluster alone, ${moved}`;
     case "refused":
-      return `${refused.member} has that file, but it does not come back after archive_command either. If that command has failed, PostgreSQL's log there says why. If a damaged file is in the way, ${moved}`;
+      return `${refused.member} has that file, but archiving it again did not help. If archive_command failed, PostgreSQL's log there says why. If a damaged file is in the way, ${moved}`;
   }
 }
 
-const NOT_KNOWN = "No moment is known to be restorable";
-const NOT_ARCHIVING =
-  "No WAL is archived now, so a restore to a time reaches only moments before the last commit in the archive.";
+const NOT_KNOWN = "No PITR window is known";
+const NOT_ARCHIVING = "WAL is not being archived, so a target time must be before the last archived commit.";
 const WHEN_ARCHIVED = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
 
 /** Of the members that are heard. */
@@ -120,12 +117,12 @@ function checkerOf(snapshot: ClusterSnapshot): { name: string; verdict: RestoreV
 function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | undefined): string {
   const { members, spec } = snapshot.state;
   if (members.every(({ id }) => statusOf(snapshot, id)?.archive === undefined))
-    return "no member reports an archive for WAL";
+    return "no member reports that WAL is archived";
   if (restoreCommandOf(spec) === "") return "no restore_command is set";
   const checks = checksOf(snapshot);
   const seesNone = checks.length > 0 && checks.every(({ backupCount }) => backupCount === 0);
   if (listed === undefined ? seesNone : listed.length === 0)
-    return "guacamole sees no backup of its own, and does not see those of another tool";
+    return "guacamole finds no backup of its own, and does not track those of other tools";
   const seeing = checks.filter(({ newestBackupAtMs }) => newestBackupAtMs !== null);
   if (seeing.length > 0 && seeing.every(({ isUnable }) => isUnable))
     return `the archive cannot be checked on ${seeing.map(({ name }) => name).join(", ")}; the member's log says why`;
@@ -134,10 +131,10 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
   if (seeing.length > 0 || current.length === 0) return "the backups and their WAL are not checked yet";
   const isMarked = snapshot.state.jobs?.rehearsal?.faults?.some(({ isProven }) => isProven) === true;
   if (isMarked || current.some(({ withDamagedPages }) => withDamagedPages !== undefined))
-    return "each backup of the cluster's present history has damaged pages, or a rehearsal has found damage that affects it. Remove the cause, and make a new full backup";
+    return "every backup of the current timeline has damaged pages, or is affected by damage that a restore test found. Fix the cause, then run 'guacamole backup create --type full'";
   return current.some(({ lacksTablespace }) => lacksTablespace)
-    ? "a tablespace was created after the last backup, and a restore stops there. Make a new backup"
-    : "no backup is of the cluster's present history";
+    ? "a tablespace was created after the last backup, and recovery would stop there. Run 'guacamole backup create'"
+    : "no backup leads to the current timeline. Run 'guacamole backup create'";
 }
 
 /** Null: all that the archive has taken was returned. */
@@ -145,11 +142,11 @@ function lackOf(name: string, { missing, neededCount, returnedCount }: RestoreVe
   if (missing !== null)
     return `restore_command does not return ${missing.wal} on ${missing.member} (${missing.why})`;
   if (returnedCount === neededCount) return null;
-  return `${name} is checking the archive, and has fetched ${returnedCount} of ${neededCount} files`;
+  return `${name} is verifying the WAL archive (${returnedCount} of ${neededCount} files)`;
 }
 
 function replacedSentence(atMs: number): string {
-  return `The cluster's history was replaced at ${toInstant(atMs)}. Earlier moments can be restored as far as the archive has the history of that time, which is not checked.`;
+  return `Times before the restore or data loss at ${toSecond(atMs)} are not checked.`;
 }
 
 /** Below feature level 6 only the record of the failover tells of a restore. Null: there was none. */

@@ -4,12 +4,21 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import type { Warning } from "../status/warning.ts";
 
 const HINTS: Readonly<Record<NonNullable<StanzaStatus["reason"]>, (call: string) => string>> = {
-  failed: () => "Remove the cause there. It is tried again at least twice a minute.",
+  failed: () => "Fix the cause on that host. guacamole retries at least every 30 s.",
   foreign: () =>
-    "Nothing in it was changed. Give this cluster a stanza of its own with 'guacamole backup set --archive-stanza NAME'.",
+    "The stanza was not modified. Give this cluster a stanza of its own with 'guacamole backup set --archive-stanza NAME'.",
   missing: (call) =>
-    `Mount the repository: every host needs the same one. Only to begin a new one, run '${call} --pg1-path=DATA-DIR --no-online stanza-create' as PostgreSQL's system user, and then 'guacamole backup create'.`,
+    `Mount the same repository on every host. If you want a new, empty repository instead, run '${call} --pg1-path=DATA-DIR --no-online stanza-create' as PostgreSQL's system user, and then 'guacamole backup create'.`,
 };
+
+/** The primary or the standby leader has not reported yet whether the spec's stanza can be used. */
+export function isStanzaPending(snapshot: ClusterSnapshot): boolean {
+  const { spec, reign, following } = snapshot.state;
+  const [wanted, id] = [stanzaToolIn(spec)?.stanza, following?.headId ?? reign?.primaryId];
+  if (wanted === undefined || id === undefined) return false;
+  const seen = statusOf(snapshot, id)?.stanza;
+  return seen?.name !== wanted || seen.state === "pending";
+}
 
 /** One warning for all members that have the same trouble with pgBackRest's stanza. */
 export function describeStanzaTroubles(snapshot: ClusterSnapshot): Warning[] {

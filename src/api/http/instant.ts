@@ -67,6 +67,11 @@ export function toInstant(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
+/** `2027-01-31T03:00:00Z`, for sentences. Fields keep their milliseconds. */
+export function toSecond(at: number | string): string {
+  return new Date(at).toISOString().replace(/\.\d+Z$/, "Z");
+}
+
 /** `2027-01-31 03:00:00 +01:00`, in this zone or else in the local one. */
 export function toLocalTime(wallMs: number, timeZone?: string): string {
   // Swedish dates are written as in ISO 8601.

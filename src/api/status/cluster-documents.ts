@@ -121,6 +121,7 @@ export const ClusterSchema = t.Object(
     restartWindow: t.Optional(RestartWindowSchema),
     pauses: t.Array(t.String(), { description: "List the reasons why automatic failover is paused" }),
     archive: orNull(ArchiveSchema),
+    isStanzaPending: t.Optional(t.Literal(true, { description: "pgBackRest's stanza is not checked yet" })),
     backup: orNull(JobSchema),
     rehearsal: orNull(JobSchema),
     isDrill: t.Optional(

@@ -14,6 +14,7 @@ import { isReason } from "../../decision/reasons.ts";
 import { wayOutOf } from "../../decision/ways-out.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
+import { isStanzaPending } from "../backup/describe-stanza.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";
@@ -91,6 +92,7 @@ export function describeCluster(
     ...describeRestartWindow(state, clock.wallMs()),
     pauses: (state.pauses ?? []).map(({ reason }) => reason),
     archive: describeArchive(snapshot),
+    ...(isStanzaPending(snapshot) ? { isStanzaPending: true } : {}),
     backup: describeJob(state, "backup", clock.wallMs()),
     rehearsal: describeJob(state, "rehearsal", clock.wallMs()),
     ...(state.isDrill === true ? { isDrill: true } : {}),

@@ -2,6 +2,7 @@
 import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
+import { toSecond } from "../../api/http/instant.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -9,6 +10,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
+import { waitUntil } from "../client/wait.ts";
 import { YES } from "../client/warn-first.ts";
 import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
 import { expireAtOnce, heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
@@ -16,6 +18,7 @@ import { renderJob } from "./render-jobs.ts";
 
 /** Takes a setting out. */
 const OFF = "off";
+const STANZA_PENDING = "The stanza is not ready yet. 'guacamole status' warns if it cannot be created.";
 /** The hosts try the archive, and then the parameters. */
 const ARCHIVE_DEADLINE_MS = 2 * TRIAL_DEADLINE_MS;
 
@@ -75,7 +78,7 @@ export function setPolicyCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.usage,
           "Name a setting, for instance --full '0 2 * * *'.",
-          "'guacamole backup show' shows them.",
+          "'guacamole backup show' shows the current settings.",
         );
       const client = await openClient(ports, options);
       const { generation, spec } = await client.get("/v1/spec");
@@ -101,7 +104,7 @@ export function setPolicyCommand(ports: CliPorts) {
       if (options.dryRun === true)
         return printResult(ports, options.output, { notices: tried.notices, expiry }, renderTrial);
       const loss = expiry === null ? "" : describeLoss(expiry);
-      if (loss !== "") await askFirst(ports, options, "The retention changes.", loss);
+      if (loss !== "") await askFirst(ports, options, "This changes the retention policy.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
       const former = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);
@@ -114,12 +117,22 @@ export function setPolicyCommand(ports: CliPorts) {
       const primary = former === undefined ? undefined : await primaryOf(client);
       if (primary !== undefined && primary !== former)
         ports.terminal.err(`The primary is now ${primary}; it was ${former}.\n`);
-      const pending = `Archiving ${archive === null ? "ends" : "begins"} when PostgreSQL has restarted: 'guacamole restart --pending-only'.`;
+      const pending = `Archiving ${archive === null ? "stops" : "starts"} after a restart of PostgreSQL: 'guacamole restart --pending-only'.`;
       // The server's notice of the restart may be over by now.
       const left = notices.filter((notice) => !notice.startsWith("archive_mode:"));
+      if (archive?.stanza !== undefined) left.push(...(await stanzaTroubles(ports, client)));
       const shown = { ...(await readPolicy(client)), notices: isPending ? [...left, pending] : left };
       printResult(ports, options.output, shown, renderPolicy);
     });
+}
+
+/** The primary creates the stanza after the change, and retries by itself. So the setting holds even if this reports a failure. */
+async function stanzaTroubles(ports: CliPorts, client: Client): Promise<readonly string[]> {
+  const read = () => client.get("/v1/cluster");
+  const seen = await waitUntil(ports, TRIAL_DEADLINE_MS, read, (each) => each.isStanzaPending !== true);
+  if (seen.isStanzaPending === true) return [STANZA_PENDING];
+  const troubles = seen.warnings.filter(({ code }) => code === "stanza-unusable");
+  return troubles.map(({ text, hint }) => `warning: The setting is saved, but ${text} ${hint}`);
 }
 
 async function primaryOf(client: Client): Promise<string | undefined> {
@@ -143,11 +156,11 @@ function describeLoss(expiry: ExpiryDocument): string {
     return " It is not known whether the new retention removes any backup, because not every host could list its backups.";
   const [going, held] = [expiry.backups.filter(({ stays }) => stays === null), heldBackups(expiry)];
   const some = (list: typeof going) =>
-    `${list.length} of ${expiry.backups.length} backups with their WAL, up to that of ${list.at(-1)?.endedAt}`;
+    `${list.length} of ${expiry.backups.length} backups with their WAL, the newest from ${toSecond(list.at(-1)?.endedAt ?? 0)}`;
   const now = going.length === 0 ? "" : ` This REMOVES ${some(going)}.`;
   return held.length === 0
     ? now
-    : `${now} Later it removes ${some(held)}. They stay while ${held[0]?.stays?.why}.`;
+    : `${now} Later it removes ${some(held)}. They are kept for now: ${held[0]?.stays?.why}.`;
 }
 
 function renderTrial({
@@ -198,7 +211,7 @@ async function readPolicy(client: Client) {
 type Shown = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readonly string[] };
 
 const FIRST_BACKUP =
-  "  if no backup exists, the first does not wait for that time: 'guacamole operation list' shows whether it has begun";
+  "  if no backup exists yet, the first one starts earlier: see 'guacamole operation list'";
 
 function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
   const { schedule = {}, retention = {}, timeZone = "UTC" } = policy;
@@ -217,10 +230,12 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
     keep: kept.join(", and at least ") || "guacamole removes nothing",
     "clone from": policy.cloneFrom,
   };
-  const jobs = Object.entries({ backup, rehearsal }).flatMap(([label, job]) => {
+  const jobs = Object.entries({ backup, "restore test": rehearsal }).flatMap(([label, job]) => {
     if (job === null) return [];
     const failure =
-      job.failed === null ? [] : `  since then one failed at ${job.failed.endedAt}: ${job.failed.text}`;
+      job.failed === null
+        ? []
+        : `  the last attempt failed at ${toSecond(job.failed.endedAt)}: ${job.failed.text}`;
     const isFirst =
       label === "backup" && job.succeeded === null && job.failed === null && job.nextAt !== null;
     return [renderJob(label, job), failure, isFirst ? FIRST_BACKUP : []].flat();

@@ -1,4 +1,5 @@
 import type { JobDocument } from "../../api/backup/job-documents.ts";
+import { toSecond } from "../../api/http/instant.ts";
 import { formatDuration } from "../../base/duration.ts";
 
 /** One line for `status`. A failure is a warning there. */
@@ -7,6 +8,6 @@ export function renderJob(label: string, { succeeded, nextAt }: JobDocument): st
   const last =
     succeeded === null
       ? "none has succeeded yet"
-      : `the last succeeded at ${succeeded.endedAt} on ${succeeded.member}, in ${took}`;
-  return `${label}: ${last}${nextAt === null ? "" : `; the next is due at ${nextAt}`}`;
+      : `the last succeeded at ${toSecond(succeeded.endedAt)} on ${succeeded.member}, in ${took}`;
+  return `${label}: ${last}${nextAt === null ? "" : `; the next is due at ${toSecond(nextAt)}`}`;
 }

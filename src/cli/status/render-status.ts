@@ -1,5 +1,6 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
 import { renderProgress } from "../../api/history/operation-words.ts";
+import { toSecond } from "../../api/http/instant.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
@@ -104,7 +105,7 @@ function footnotes(cluster: ClusterDocument): string {
     renderPoolers(cluster.members),
     cluster.archive == null ? null : renderArchive(cluster.archive),
     cluster.backup == null ? null : renderJob("backup", cluster.backup),
-    cluster.rehearsal == null ? null : renderJob("rehearsal", cluster.rehearsal),
+    cluster.rehearsal == null ? null : renderJob("restore test", cluster.rehearsal),
     // Members of release 0.2.0 do not send this field.
     cluster.upgradeFinishesAt == null
       ? null
@@ -153,17 +154,19 @@ export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocumen
 
 function renderArchive(archive: ArchiveDocument): string {
   const { lastWal, archivedAt, waitingFiles } = archive;
-  const when = archivedAt === null ? "" : `, last at ${archivedAt}`;
+  const when = archivedAt === null ? "" : `, last at ${toSecond(archivedAt)}`;
   // The archiver's time may be that of a history file, or of a file that follows a gap.
   const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
-  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} files wait`}\n${renderRestorable(archive)}`;
+  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} waiting to be archived`}\n${renderRestorable(archive)}`;
 }
 
 /** The range that was verified (later moments may be restorable too), and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
 export function renderRestorable({
   restorable,
-  restorableNote = "The member that answers does not check whether restore_command returns the WAL.",
+  restorableNote = "This member's release does not verify the WAL archive.",
 }: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
   if (restorable == null) return restorableNote;
-  return `Restorable from ${restorable.from}, verified up to ${restorable.until}. ${restorableNote}`;
+  // The start is rounded up, so that the printed time is a possible target.
+  const from = toSecond(Date.parse(restorable.from) + 999);
+  return `Restorable from ${from}, verified up to ${toSecond(restorable.until)}. ${restorableNote}`;
 }

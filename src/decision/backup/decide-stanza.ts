@@ -84,14 +84,15 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
   }
   const missing = unfit.filter(({ system }) => system === null);
   const lost = missing.find(({ key }) => noted?.repositories.includes(key) ?? hasBackupIn(state, name));
-  if (lost !== undefined) return refuse("missing", `repository ${lost.key} has had it, and lacks it now`);
+  if (lost !== undefined)
+    return refuse("missing", `repository ${lost.key} had this stanza before, but no longer has it`);
   if (missing.length > 0 && (!remembersStanzas(state) || (noted === undefined && hasInheritedArchive(state))))
     return isInCharge
-      ? refuse("missing", "it may have existed under an earlier release of guacamole, and is not there now")
+      ? refuse("missing", "it may have existed under an earlier release of guacamole, and is missing now")
       : { kind: "wait" };
   if (!isInCharge)
     return noted?.system === present
-      ? refuse("missing", `repository ${first.key} is not the one that another member has seen`)
+      ? refuse("missing", `repository ${first.key} is not the same repository that another member uses`)
       : { kind: "wait" };
   return { kind: "run", step: missing.length === 0 ? "stanza-upgrade" : "stanza-create" };
 }

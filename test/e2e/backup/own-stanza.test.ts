@@ -61,7 +61,8 @@ describeStory(
       makeOwned(repositoryOf(second));
       writeFileSync(repositoryOf(first), "");
       await sites.bringUp();
-      await first.command("backup", "set", "--archive-stanza", "east", "--full", "0 0 29 2 *");
+      const set = await first.command("backup", "set", "--archive-stanza", "east", "--full", "0 0 29 2 *");
+      expect(set).toContain("Not a directory");
       await untilWarned(first, "stanza-unusable", "Not a directory");
       await first.command("restart", "--allow-stall");
       renameSync(repositoryOf(first), `${repositoryOf(first)}.file`);

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
+import type { StanzaStatus } from "../../../../src/cluster/backup/backup-tool.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
-import { applyCommands } from "../../api/fixture.ts";
+import { applyCommands, M1, observed, PRIMARY, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -94,6 +95,29 @@ test.each([
     err: expect.stringContaining(why),
     stored: undefined,
   });
+});
+
+test.each<[Omit<StanzaStatus, "name">, unknown[]]>([
+  [{ state: "ready" }, []],
+  [{ state: "pending" }, [expect.stringContaining(wording("stanza-is-not-ready-yet"))]],
+  [{ state: "unusable", problem: "Not a directory" }, [expect.stringContaining("Not a directory")]],
+])("a new stanza is waited for, and its setting holds: %j", async (found, notices) => {
+  atLevel(7);
+  const names = ["archive_mode", "archive_timeout", "archive_command", "restore_command"];
+  const settings = names.map((name) => ({ ...WORK_MEM, name, type: "string" as const, unit: null }));
+  member.fake.hosts["try-archive"] = () => ok({ problem: null });
+  member.fake.hosts["read-settings"] = () => {
+    const wanted = member.fake.state?.spec.postgres?.parameters?.cluster ?? {};
+    const applied = settings.map((each) => ({ ...each, setting: wanted[each.name] ?? "" }));
+    return ok({ settings: applied, prefixes: [], fileErrors: [], takenOut: [] });
+  };
+  member.onSleep = () => {
+    member.fake.local = statusOf(M1, PRIMARY, { stanza: { name: "orders", ...found } });
+    member.fake.observations.set(M1, observed(member.fake.local));
+  };
+  const { code, out, err } = await set("--archive-stanza", "orders", "--output", "json");
+  expect({ code, err }).toEqual({ code: 0, err: "" });
+  expect(JSON.parse(out)).toMatchObject({ policy: { archive: { stanza: "orders" } }, notices });
 });
 
 test("nothing is set before every member knows schedules", async () => {
