@@ -123,6 +123,8 @@ export interface MemberStatus
   readonly notInForce?: readonly string[];
   /** The keys of the host's file whose paths are inside PostgreSQL's data directory. Absent: none. */
   readonly keysInData?: readonly string[];
+  /** Where the logs of PostgreSQL and the pooler are. Absent: a witness, or an older release. */
+  readonly stateDirectory?: string;
   /** Why the member cannot log in to PostgreSQL as superuser. Absent: it can, or that is unknown. */
   readonly entry?: EntryProblem;
   /** Unused replication slots that keep WAL: the few with the most WAL. Absent: there are none. */

@@ -132,6 +132,7 @@ async function startLoops(
   const supervisor = host?.supervisor ?? null;
   const { config, clock, log, version } = options;
   const misplaced = keysInData(config);
+  const stateDirectory = config.postgres && statePaths(config.postgres.dataDir).stateDirectory;
   const { memberId, listener, certificateListener, own, syslogForwarder, sideLoops } = dependencies;
   const certificates = keepCertificates(options, dependencies, consensus, supervisor);
   // First: after a long absence the certificate may have ended.
@@ -201,6 +202,7 @@ async function startLoops(
         formerMembers: consensus.formerMembers.length === 0 ? null : consensus.formerMembers,
         supervisor: supervisor?.status,
         notInForce: notInForceOn(config, host),
+        stateDirectory,
         keysInData: misplaced.length === 0 ? null : misplaced,
         isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,
       },

@@ -114,7 +114,10 @@ export class Healing {
   }
 
   #warningsOf({ warnings }: ClusterDocument): ClusterDocument["warnings"] {
-    return warnings.filter(({ code }) => !this.#world.expectedWarnings.has(code));
+    const { expectedWarnings, shape } = this.#world;
+    // After a failover between two servers, commits would wait for a standby.
+    const isPair = shape.members === "two-and-witness" && shape.durability === "quorum";
+    return warnings.filter(({ code }) => !expectedWarnings.has(code) && !(isPair && code === "no-failover"));
   }
 
   async #follow(texts: readonly (string | null | undefined)[]): Promise<boolean> {

@@ -81,11 +81,18 @@ export abstract class ClusterStory {
     return this.seen("the primary takes writes and everybody else streams", doAllStream);
   }
 
-  /** Warnings come from the members' reports, which follow a change a moment later. So a test waits for their end. */
+  /**
+   * Warnings come from the members' reports, which follow a change a moment later. So a test waits for their end. `no-failover` stays
+   * while failovers are paused, and may with fewer than three servers.
+   */
   async untilNoWarning(codes = /./): Promise<void> {
-    await this.untilNoneOf("no warning is left", async () =>
-      (await this.now()).warnings.filter(({ code }) => codes.test(code)).map(({ text }) => text),
-    );
+    await this.untilNoneOf("no warning is left", async () => {
+      const { warnings, pauses, members } = await this.now();
+      const mayFailOver = pauses.length === 0 && members.filter(({ role }) => role !== "witness").length > 2;
+      return warnings
+        .filter(({ code }) => codes.test(code) && (mayFailOver || code !== "no-failover"))
+        .map(({ text }) => text);
+    });
   }
 
   /** From now on rows are written, through everything that happens. The role and its database exist. */

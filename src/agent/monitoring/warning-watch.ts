@@ -4,7 +4,7 @@ import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { forgottenReceivers } from "../../decision/monitoring/decide-senders.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
-import { canTell, type FoundWarning, watchedWarnings } from "../../decision/monitoring/watched-warnings.ts";
+import { canTell, type FoundWarning, recorded } from "../../decision/monitoring/watched-warnings.ts";
 import { record } from "../members/note-for-record.ts";
 import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
@@ -39,7 +39,7 @@ export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideL
 
   async #look(): Promise<void> {
     const snapshot = snapshotOf(this.options);
-    const found = watchedWarnings(snapshot, this.options.findWarnings(snapshot));
+    const found = this.options.findWarnings(snapshot).map(recorded);
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: snapshot.state.openWarnings ?? [],
       found,

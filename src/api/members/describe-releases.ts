@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { type PendingUpgrade, pendingUpgrade } from "../../cluster/members/upgrade.ts";
-import { STATUS_WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
+import { WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -35,7 +35,7 @@ function describeHostFiles(snapshot: ClusterSnapshot): Warning[] {
       });
     }
     if (keysInData !== undefined) {
-      const { meaning, remedy } = STATUS_WARNINGS["path-in-data"];
+      const { meaning, remedy } = WARNINGS["path-in-data"];
       warnings.push({
         code: "path-in-data",
         member: name,

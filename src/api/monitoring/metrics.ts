@@ -2,7 +2,7 @@
 
 import type { Member } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
-import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
+import { WARNING_CODES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -169,9 +169,9 @@ const OF_CLUSTER: readonly Metric[] = [
   ),
   labelled("warning", ["code", "severity"], "Number of warnings with this code in 'status'.", (seen) => {
     const codes = describeWarnings(seen, toInstant(seen.ports.clock.wallMs())).map(({ code }) => code);
-    return STATUS_WARNING_CODES.map((code) => [
+    return WARNING_CODES.map((code) => [
       code,
-      STATUS_WARNINGS[code].severity,
+      WARNINGS[code].severity,
       codes.filter((each) => each === code).length,
     ]);
   }),

@@ -14,6 +14,7 @@ import { resets } from "../../cluster/pooler/reset-default.ts";
 import { POOLERS_WAIT } from "../../cluster/site/judge-source.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { logPathOf } from "../status/log-path.ts";
 import type { Warning } from "../status/warning.ts";
 import { budgetIn, describeExcess } from "./describe-budget.ts";
 import { describeUnknownRoles } from "./describe-modes.ts";
@@ -81,7 +82,7 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
 /** One that waits for the first primary, or for the end of an upgrade, is `starting`, and says so in its `problem`. */
 export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel, following } = snapshot.state;
-  return poolersOf(snapshot).flatMap(({ name, status: { state, problem, closedFor } }) => {
+  return poolersOf(snapshot).flatMap(({ id, name, status: { state, problem, closedFor } }) => {
     if (closedFor === "ending") return [];
     if (following?.source != null && (state === "failing" || state === "closed"))
       return {
@@ -91,12 +92,18 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
         hint: POOLERS_WAIT,
       };
     const isWaiting = state === "starting" && (reign?.lineage == null || featureLevel < POOLER_FEATURE_LEVEL);
+    const check =
+      closedFor === "login-refused" || closedFor === "stale-rules"
+        ? `that guacamole runs on ${name} and reaches the other members`
+        : id === reign?.primaryId
+          ? `that PostgreSQL on ${name}, the primary, accepts connections at its advertised address`
+          : `that ${name} can connect to PostgreSQL on the primary`;
     if (state === "closed")
       return {
         code: "pooler-failing",
         member: name,
         text: `The pooler of ${name} has closed its port, so that clients try the next host: ${problem}.`,
-        hint: `It listens again by itself as soon as it can serve. Check the network from ${name} to the primary.`,
+        hint: `Check ${check}. The pooler reopens its port automatically.`,
       };
     const isBroken = state === "down" || state === "failing";
     if (!isBroken && (problem === undefined || isWaiting)) return [];
@@ -105,7 +112,7 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
       code: "pooler-failing",
       member: name,
       text: `The pooler of ${name} ${how}: ${problem ?? "it does not say why"}.`,
-      hint: `It is tried again by itself. On ${name}, 'guacamole doctor' checks the program and the port, and pooler.log in <data-dir>.guacamole is PgBouncer's log.`,
+      hint: `It is tried again by itself. On ${name}, 'guacamole doctor' checks the program and the port, and ${logPathOf(snapshot, id, "pooler.log")} is PgBouncer's log.`,
     };
   });
 }

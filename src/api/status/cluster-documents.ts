@@ -2,7 +2,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { STATUS_WARNING_CODES } from "../../cluster/monitoring/warning-codes.ts";
+import { SEVERITIES, WARNING_CODES } from "../../cluster/monitoring/warning-codes.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { CohortSchema, DurabilitySchema, zoneName } from "../failover/policy-documents.ts";
@@ -37,7 +37,8 @@ export const ReignSchema = t.Object(
 
 export const WarningSchema = t.Object(
   {
-    code: t.Union(STATUS_WARNING_CODES.map((code) => t.Literal(code))),
+    code: t.Union(WARNING_CODES.map((code) => t.Literal(code))),
+    severity: t.Optional(t.Union(SEVERITIES.map((severity) => t.Literal(severity)))),
     text: t.String(),
     hint: t.String({ description: "What to do about it" }),
   },
@@ -86,7 +87,7 @@ export const ClusterSchema = t.Object(
     ),
     isCutOff: t.Boolean({
       description:
-        "The answering member hears no Raft leader, and the voters that it does not hear are a majority: they may have another primary",
+        "The answering member reaches no Raft leader, and the voters that it cannot reach are a majority: they may have another primary",
     }),
     reign: orNull(ReignSchema),
     site: t.Optional(SiteSchema),
@@ -127,7 +128,15 @@ export const ClusterSchema = t.Object(
     isDrill: t.Optional(
       t.Literal(true, { description: "It came from a backup as a drill, and has no archive and no backups" }),
     ),
-    warnings: t.Array(WarningSchema, { description: "What is not as safe as it could be" }),
+    warnings: t.Array(WarningSchema, { description: "Everything that needs attention, the worst first" }),
+    recentFailover: t.Optional(
+      orNull(
+        t.Object(
+          { number: t.Number({ description: "As in GET /v1/history" }), at: instant, text: t.String() },
+          { description: "The last failover, if it began within 24 hours" },
+        ),
+      ),
+    ),
     advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {
       description: "What could be safer, and stays as it is until somebody changes it",
     }),

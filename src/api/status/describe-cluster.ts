@@ -23,6 +23,7 @@ import { describeRestartWindow } from "../members/describe-window.ts";
 import { describeSite } from "../site/describe-site.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
 import { wayPastObstacles } from "./describe-obstacles.ts";
+import { describeRecentFailover } from "./describe-recent-failover.ts";
 import { describeAdvice, describeWarnings } from "./warnings.ts";
 
 export function describeCluster(
@@ -97,6 +98,7 @@ export function describeCluster(
     rehearsal: describeJob(state, "rehearsal", clock.wallMs()),
     ...(state.isDrill === true ? { isDrill: true } : {}),
     warnings: describeWarnings(snapshot, toInstant(clock.wallMs())),
+    recentFailover: describeRecentFailover(state, clock.wallMs()),
     advice: describeAdvice(snapshot),
     upgradeFinishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),
     runningOperations: state.operations.filter(({ status }) => status === "running").map(({ id }) => id),

@@ -8,6 +8,7 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import { toInstant } from "../http/instant.ts";
 import { adviseOnSessions } from "./describe-crowding.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
+import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";
 
 const byItself = (name: string) =>
@@ -21,8 +22,8 @@ const HINTS: Readonly<
   socket: (name) => `${byItself(name)}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
   "socket-directory": () =>
     "Make that directory, owned by PostgreSQL's user. Then guacamole restarts or replaces the server.",
-  fault: (name) =>
-    `PostgreSQL's log on that host says more: postgresql.log in <data-dir>.guacamole. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
+  fault: (name, snapshot, id) =>
+    `See ${logPathOf(snapshot, id)} on ${name}. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
   full: (_name, snapshot, id) =>
     `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit that is named")}`,
   stopping: (name) =>
@@ -61,7 +62,8 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
 }
 
 /** The cluster state has the findings, so they are shown while the member is away, too. */
-export function describeDamage({ state }: ClusterSnapshot): Warning[] {
+export function describeDamage(snapshot: ClusterSnapshot): Warning[] {
+  const { state } = snapshot;
   return state.members.flatMap((member): Warning[] => {
     const { id, name } = member;
     const damage = openDamageOf(member);
@@ -73,7 +75,7 @@ export function describeDamage({ state }: ClusterSnapshot): Warning[] {
         member: name,
         reporters: [],
         text: `PostgreSQL on ${name} has found ${wordDamage(damage)} (checksum failure at ${toInstant(damage.atMs)}). There may be more: pages are checked only when they are read.`,
-        hint: `Check the disk of that host; postgresql.log in <data-dir>.guacamole names the file. If another member's data is sound, run ${switchover}'guacamole member reinit ${name}'. If you have repaired the damage: 'guacamole confirm damaged-pages'.`,
+        hint: `Check the disk of that host; ${logPathOf(snapshot, id)} names the damaged file. If another member's data is sound, run ${switchover}'guacamole member reinit ${name}'. If you have repaired the damage: 'guacamole confirm damaged-pages'.`,
       },
     ];
   });
@@ -128,7 +130,7 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warning[] {
 
 const REMEDIES = {
   login:
-    "If that host lacks a locale, install it and run 'guacamole member restart NAME'. Otherwise PostgreSQL's log there says more: postgresql.log in <data-dir>.guacamole.",
+    "If that host lacks a locale, install it and run 'guacamole member restart NAME'. Otherwise see PostgreSQL's log there.",
   library:
     "Install its package on that host, or drop the extension or the setting session_preload_libraries that needs it.",
   collation: "Install its locale on that host and run 'guacamole member restart NAME'.",

@@ -1,5 +1,6 @@
 /** The warnings in `status`, each with a code, a sentence and a hint. */
 
+import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import { copyWayOut } from "../../cluster/replication/copies.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
@@ -59,17 +60,24 @@ import { type SlotWarning, withHeldHorizon } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
+import { describeService, describeUnreachable } from "./describe-service.ts";
+import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";
 
-/** Everything that a person should know or repair. */
+/** Everything that a person should know or repair, the worst first. */
 export function describeWarnings(snapshot: ClusterSnapshot, now: string): ClusterDocument["warnings"] {
-  return findWarnings(snapshot, now).map(({ code, text, hint }) => ({ code, text, hint }));
+  return findWarnings(snapshot, now)
+    .map(({ code, text, hint }) => ({ code, severity: WARNINGS[code].severity, text, hint }))
+    .sort((one, other) => SEVERITIES.indexOf(one.severity) - SEVERITIES.indexOf(other.severity));
 }
 
 /** The same, each with what it is about. */
 export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot.nowWallMs)): Warning[] {
+  const lostMajority = describeLostMajority(snapshot);
   return [
-    ...describeLostMajority(snapshot),
+    ...describeService(snapshot, lostMajority.length > 0),
+    ...lostMajority,
+    ...describeUnreachable(snapshot),
     ...describeFormerMembers(snapshot),
     ...describeDisks(snapshot),
     ...describeSiteTroubles(snapshot, Date.parse(now)),
@@ -457,10 +465,10 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
 }
 
 /** Only the primary archives WAL. Its disk keeps WAL until the archive accepts it. */
-function describeArchiveFailure({ state, ...others }: ClusterSnapshot): Warning[] {
+function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
+  const { state } = snapshot;
   const { reign } = state;
-  const failure =
-    reign === null ? undefined : statusOf({ state, ...others }, reign.primaryId)?.archiveFailure;
+  const failure = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archiveFailure;
   if (reign === null || failure === undefined) return [];
   const { wal, lastTakenAt, isStalled } = failure;
   const how =
@@ -475,7 +483,7 @@ function describeArchiveFailure({ state, ...others }: ClusterSnapshot): Warning[
     {
       code: "archive-failing",
       text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${how}, and ${last}. Until that is repaired, WAL fills its disk.`,
-      hint: "PostgreSQL's log on that host says why: postgresql.log in <data-dir>.guacamole. 'guacamole config show archive_command' shows the command.",
+      hint: `The error is in ${logPathOf(snapshot, reign.primaryId)} on that host. 'guacamole config show archive_command' shows the command.`,
     },
   ];
 }

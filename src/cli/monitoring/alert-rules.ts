@@ -2,11 +2,11 @@
 import {
   remedyLink,
   type Severity,
-  STATUS_WARNING_CODES,
-  type StatusWarningCode,
   TROUBLES,
   type Trouble,
   type TroubleCode,
+  WARNING_CODES,
+  type WarningCode,
 } from "../../cluster/monitoring/warning-codes.ts";
 import { believedOf, CLUSTER, SAME_TARGET } from "./cluster-queries.ts";
 
@@ -48,10 +48,13 @@ const UNHEARD = `${ofMembers("guacamole_member_primary")} unless ${OF_MEMBER} ${
 const HAS_PRIMARY = `on (cluster_id) ${highest("guacamole_epoch")}`;
 const DOWN = `${KNOWN} and ${SAME_TARGET} up == 0`;
 
+/** These warnings have metrics of their own, which members of earlier releases report too. */
+type Measured = "not-writable" | "majority-lost" | "no-failover" | "member-unreachable";
+
 function conditionsOf({
   lagSeconds,
   backupAgeSeconds,
-}: RuleChoices): Record<Exclude<TroubleCode, StatusWarningCode> | "majority-lost", Condition> {
+}: RuleChoices): Record<Exclude<TroubleCode, WarningCode> | Measured, Condition> {
   const delay = ofMembers("guacamole_standby_apply_delay_seconds");
   const lag = ofMembers("guacamole_standby_replay_lag_seconds");
   const resting = 'guacamole_member_state{state!~"running|streaming|delayed|voting|unreachable|cloning"}';
@@ -99,13 +102,13 @@ export function alertRules(choices: RuleChoices): readonly AlertRule[] {
     };
   });
   const later = {
-    meaning: "There is the warning {{ $labels.code }}, which these rules do not know.",
+    meaning: "The cluster has the warning {{ $labels.code }}, which is newer than these alert rules.",
     remedy:
       "`guacamole status` has the details. `guacamole monitoring rules` prints the rules of this release.",
   };
   const unknown: AlertRule = {
     alert: "GuacamoleWarning",
-    expr: `${highest(`guacamole_warning{code!~"${STATUS_WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
+    expr: `${highest(`guacamole_warning{code!~"${WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
     for: LASTS.warning,
     labels: {},
     annotations: annotationsOf("{{ $labels.code }}", later, choices),

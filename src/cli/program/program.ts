@@ -96,7 +96,7 @@ export function createProgram(
     .addHelpText("after", FIRST_MINUTES)
     .showSuggestionAfterError()
     .commandsGroup("Commands:\n\nStatus and monitoring")
-    .addCommand(statusCommand(ports))
+    .addCommand(statusCommand(ports, finish))
     .addCommand(consoleCommand(ports))
     .addCommand(dsnCommand(ports))
     .addCommand(explainCommand(ports))

@@ -18,8 +18,9 @@ import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "
 import { initFromFile } from "../spec/init-from-file.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
+import { CHECK_EXIT, checkStatus } from "./check-status.ts";
 import { colorStatus } from "./color-status.ts";
-import { renderStatus } from "./render-status.ts";
+import { renderStatus, renderVerdict } from "./render-status.ts";
 
 const WATCH_MS = 1_000;
 /** Moves the cursor home, and clears the screen. */
@@ -82,25 +83,40 @@ export function initCommand(ports: CliPorts) {
 }
 
 /** `guacamole status` */
-export function statusCommand(ports: CliPorts) {
+export function statusCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return clientCommand("status")
     .summary("show the primary, the standbys (replicas), their lag, and any problems")
     .description(
-      "Shows the cluster as one member sees it: the primary, each standby's replication lag, and any problems, with the command that fixes each.",
+      "Shows the cluster as one member sees it: the worst problem first, a failover of the last 24 hours, the primary, each standby's replication lag, and all warnings, with the command that fixes each. It exits with 0 whatever it shows. With --check it prints one line, and exits like a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN (no answer, or a refusal).",
     )
     .option("-w, --watch", "repeat every second, until Ctrl-C")
-    .option("-v, --verbose", "also show the Raft group: leader, voters, learners")
+    .option("-v, --verbose", "also show the poolers, the WAL archive, backups and the Raft group")
+    .addOption(
+      new Option("--check", "for monitoring: print one line, and exit with 0, 1, 2 or 3").conflicts([
+        "watch",
+        "verbose",
+      ]),
+    )
     .option(...LINEARIZABLE)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole status --watch\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
+      "\nExamples:\n  guacamole status --watch\n  guacamole status --check\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
     )
     .action(async (options) => {
+      const query = { consistency: options.linearizable && ("linearizable" as const) };
+      if (options.check === true) {
+        const checked = await checkStatus(async () =>
+          (await openClient(ports, options)).get("/v1/cluster", { query }),
+        );
+        printResult(ports, options.output, checked, (each) => `${renderVerdict(each)}\n`);
+        return finish(CHECK_EXIT[checked.severity]);
+      }
       const client = await openClient(ports, options);
-      const read = () =>
-        client.get("/v1/cluster", { query: { consistency: options.linearizable && "linearizable" } });
+      const read = () => client.get("/v1/cluster", { query });
+      const render = (cluster: ClusterDocument) =>
+        (ports.terminal.hasColors ? colorStatus : renderStatus)(cluster, options.verbose);
       if (options.watch !== true) {
-        printResult(ports, options.output, await read(), renderFor(ports));
+        printResult(ports, options.output, await read(), render);
         if (options.verbose === true && options.output === "table") {
           ports.terminal.out(`\n${renderConsensus(await client.get("/v1/consensus"))}`);
         }
@@ -113,13 +129,11 @@ export function statusCommand(ports: CliPorts) {
         options.output === "table" ? lastingAdvice(ports) : (cluster: ClusterDocument) => cluster;
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
-        const text = await watchOnce(async () => advise(await read()), options.output, renderFor(ports));
+        const text = await watchOnce(async () => advise(await read()), options.output, render);
         terminal.out(`${clear}${text}`);
       } while (await pause(watching, WATCH_MS));
     });
 }
-
-const renderFor = ({ terminal }: CliPorts) => (terminal.hasColors ? colorStatus : renderStatus);
 
 /** Most states of a failover end before a person could do anything. */
 const ADVICE_AFTER_MS = 5_000;

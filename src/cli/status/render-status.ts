@@ -3,29 +3,61 @@ import { renderProgress } from "../../api/history/operation-words.ts";
 import { toSecond } from "../../api/http/instant.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
+import { type Worst, worstWarning } from "../../api/status/worst-warning.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderJob } from "../backup/render-jobs.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
-/** `guacamole status`: a line about the cluster, a row for each member, then everything that needs attention. */
-export function renderStatus(cluster: ClusterDocument): string {
-  return `${headline(cluster)}\n\n${renderMembers(cluster.members)}${footnotes(cluster)}`;
+/**
+ * `guacamole status`: the worst thing that is true, a recent failover, a line about the cluster, a row for each member, then everything
+ * that needs attention.
+ *
+ * @param isVerbose adds the lines about poolers and backups where they only say that all is well.
+ */
+export function renderStatus(cluster: ClusterDocument, isVerbose = false): string {
+  const worst = worstOf(cluster);
+  const failover = cluster.recentFailover;
+  const first = [
+    ...(worst === null || isBeingSetUp(cluster) ? [] : [renderVerdict(worst)]),
+    ...(failover == null ? [] : [`${failover.text} Details: 'guacamole history show ${failover.number}'`]),
+  ];
+  const top = first.length === 0 ? "" : `${renderLines(first)}\n`;
+  return `${top}${renderHeadline(cluster)}\n\n${renderMembers(cluster.members)}${footnotes(cluster, isVerbose)}`;
 }
 
-function headline(cluster: ClusterDocument): string {
+/** Such a cluster accepts no writes yet, which is no alarm. */
+const isBeingSetUp = ({ reign, site }: ClusterDocument) => reign === null && site === undefined;
+
+/** Null: nothing is wrong. */
+export function worstOf(cluster: ClusterDocument): Worst | null {
+  if (cluster.isWritable || cluster.site?.role === "standby") return worstWarning(cluster);
+  const doubt = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
+  return {
+    severity: "critical",
+    text: `not writable${renderSince(cluster)}: ${cluster.writableReason}${doubt}`,
+  };
+}
+
+/** `CRITICAL: …` */
+export function renderVerdict({ severity, text }: Readonly<Record<"severity" | "text", string>>): string {
+  return withoutControls(`${severity.toUpperCase()}: ${text}`);
+}
+
+/** The cluster in one line. */
+export function renderHeadline(cluster: ClusterDocument): string {
   const { reign, site } = cluster;
   const parts = [
     `cluster ${cluster.name}`,
     ...(cluster.isDrill === true ? ["DRILL: no archive, no backups"] : []),
     ...(site?.role === "standby"
-      ? [`follows ${site.other ?? site.source ?? "a primary elsewhere"}`, "read-only"]
+      ? [`standby cluster of ${site.other ?? site.source ?? "a remote primary"}`, "read-only"]
       : [
           reign === null ? "no primary yet" : `primary ${reign.primary}`,
           renderWritable(cluster),
           renderDurability(cluster),
         ]),
     ...cluster.pauses.map((reason) => `automatic failover PAUSED: ${reason}`),
-    ...(cluster.raft.leader === null ? ["NO failover: too few members reach each other"] : []),
+    ...(cluster.raft.leader === null ? ["NO failover: no Raft leader"] : []),
   ];
   return withoutControls(parts.join(" · "));
 }
@@ -36,8 +68,11 @@ function renderWritable({ isWritable, isCutOff, freshness, reign, members }: Clu
     return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
   const primary = members.find(({ name }) => name === reign?.primary);
   if (primary?.state !== "unreachable") return "writable";
-  const forMs = primary.seenAgoMs === null ? "" : ` for ${Math.round(primary.seenAgoMs / 1000)} s`;
-  return `writable, but guacamole on ${primary.name} has not answered${forMs}`;
+  return `writable, but guacamole on ${primary.name} has not responded${renderUnseen(primary)}`;
+}
+
+function renderUnseen({ seenAgoMs }: MemberDocument): string {
+  return seenAgoMs === null ? "" : ` for ${Math.round(seenAgoMs / 1000)} s`;
 }
 
 /** How many standbys a commit waits for. */
@@ -67,7 +102,7 @@ export function renderMembers(members: readonly MemberDocument[]): string {
 function renderReason(member: MemberDocument, primary: string | undefined): string {
   const { work, follows } = member;
   // Its last report is outdated.
-  if (member.state === "unreachable") return "no answer";
+  if (member.state === "unreachable") return `no response${renderUnseen(member)}`;
   const reason = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
   const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
   const base = isCascaded ? `${reason} from ${follows}` : reason;
@@ -76,25 +111,20 @@ function renderReason(member: MemberDocument, primary: string | undefined): stri
   return [base, `${work.kind} ${work.phase}`, done].filter((each) => each !== "").join(" · ");
 }
 
-function footnotes(cluster: ClusterDocument): string {
-  const { decision } = cluster;
+function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
+  const { decision, archive, backup, rehearsal } = cluster;
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
     cluster.site === undefined || cluster.warnings.some(({ text }) => text === cluster.site?.text)
       ? null
       : cluster.site.text,
     cluster.site?.readiness?.text ?? null,
-    cluster.isWritable || cluster.site?.role === "standby"
-      ? null
-      : `not writable${renderSince(cluster)}: ${cluster.writableReason}`,
+    isBeingSetUp(cluster) ? `not writable: ${cluster.writableReason}` : null,
     cluster.isCutOff === true
-      ? `${cluster.freshness.answeredBy} is cut off from a majority. If those members run, they may have another primary: run 'guacamole status' on their hosts`
+      ? `${cluster.freshness.answeredBy} cannot reach a majority of the members. If those are running, they may have another primary: run 'guacamole status' on their hosts`
       : null,
     decision === null || decision.reason === "steady" ? null : `now: ${decision.text}`,
     decision?.wayOut == null ? null : `what helps: ${decision.wayOut}`,
-    cluster.reign?.fence == null
-      ? null
-      : `reason for the failover: ${cluster.reign.fence.reason} ('guacamole history list' has the details)`,
     cluster.switchover === null
       ? null
       : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase}`,
@@ -102,10 +132,14 @@ function footnotes(cluster: ClusterDocument): string {
     // Absent in the answer of a member of release 0.2.0.
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
     cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
-    renderPoolers(cluster.members),
-    cluster.archive == null ? null : renderArchive(cluster.archive),
-    cluster.backup == null ? null : renderJob("backup", cluster.backup),
-    cluster.rehearsal == null ? null : renderJob("restore test", cluster.rehearsal),
+    isVerbose ||
+    cluster.members.some(({ pooler }) => pooler && (pooler.state !== "serving" || pooler.waiting))
+      ? renderPoolers(cluster.members)
+      : null,
+    isVerbose && archive != null ? renderArchive(archive) : null,
+    archive != null && (isVerbose || archive.restorable == null) ? renderRestorable(archive) : null,
+    backup != null && (isVerbose || backup.succeeded === null) ? renderJob("backup", backup) : null,
+    isVerbose && rehearsal != null ? renderJob("restore test", rehearsal) : null,
     // Members of release 0.2.0 do not send this field.
     cluster.upgradeFinishesAt == null
       ? null
@@ -120,12 +154,6 @@ function footnotes(cluster: ClusterDocument): string {
     cluster.members.some(({ pendingRestart }) => pendingRestart.length > 0)
       ? (cluster.restartWindow?.text ?? null)
       : null,
-    ...cluster.members
-      .filter(({ seenAgoMs }) => seenAgoMs !== null && seenAgoMs > 3000)
-      .map(
-        ({ name, seenAgoMs }) =>
-          `${name} has not answered for ${Math.round((seenAgoMs ?? 0) / 1000)} s: is its host up, and does guacamole run there ('systemctl status guacamole')?`,
-      ),
   ].filter((note) => note !== null);
   return notes.length === 0
     ? ""
@@ -157,7 +185,7 @@ function renderArchive(archive: ArchiveDocument): string {
   const when = archivedAt === null ? "" : `, last at ${toSecond(archivedAt)}`;
   // The archiver's time may be that of a history file, or of a file that follows a gap.
   const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
-  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} waiting to be archived`}\n${renderRestorable(archive)}`;
+  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} waiting to be archived`}`;
 }
 
 /** The range that was verified (later moments may be restorable too), and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */

@@ -21,10 +21,22 @@ const critical = entry("critical");
 const warning = entry("warning");
 const info = entry("info");
 
-const LOG = "PostgreSQL's log (`postgresql.log` in `<data-dir>.guacamole`)";
+const LOG = "PostgreSQL's log (`$PGDATA.guacamole/postgresql.log`)";
 
-/** The warnings of `status`. */
-export const STATUS_WARNINGS = {
+/** The warnings of `status`, the API and the console. Each is an alert and a notification too. */
+export const WARNINGS = {
+  "not-writable": critical(
+    "The cluster accepts no writes, or its commits are blocked.",
+    "`guacamole explain` says what blocks the failover or the commits, and names the command that fixes it.",
+  ),
+  "member-unreachable": warning(
+    "A member cannot be reached.",
+    "Start its host, or see `journalctl -u guacamole` there. If the host is permanently lost, run `guacamole member replace NAME`.",
+  ),
+  "no-failover": warning(
+    "If the primary failed now, writes would not resume automatically.",
+    "`guacamole explain --lost PRIMARY` says why: a member that is down, a standby that may not take over, or a pause (`guacamole resume`).",
+  ),
   "majority-lost": critical(
     "The cluster has lost its quorum: too few members can reach each other. Failover and configuration changes are impossible.",
     "Start guacamole on the other hosts, or fix the network partition. If most hosts are permanently lost, see `guacamole recover force-new-group --help`.",
@@ -211,7 +223,7 @@ export const STATUS_WARNINGS = {
   ),
   "pooler-failing": warning(
     "A host's pooler is not running, fails queries, has closed its port because of such failures, or has not applied its settings. PostgreSQL is not affected.",
-    "`guacamole pooler show` shows the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. guacamole retries automatically.",
+    "`guacamole pooler show` shows the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `$PGDATA.guacamole/pooler.log`. guacamole retries automatically.",
   ),
   "pooler-mode-unchosen": warning(
     "No pool mode has been chosen, so the poolers use transaction pooling. PHP and Perl drivers can then report transactions as committed that were rolled back.",
@@ -411,24 +423,6 @@ export const STATUS_WARNINGS = {
   ),
 } as const satisfies Readonly<Record<string, Trouble>>;
 
-/** `status` shows these in its own lines and not as warnings, because programs may wait until there are no warnings. */
-const CONDITIONS = {
-  "not-writable": critical(
-    "The cluster accepts no writes, or its commits are blocked.",
-    "`guacamole explain` says what blocks the failover or the commits, and names the command that fixes it.",
-  ),
-  "member-unreachable": warning(
-    "A member does not answer.",
-    "Start its host, or see `journalctl -u guacamole` there. If the host is permanently lost, run `guacamole member replace NAME`.",
-  ),
-  "no-failover": warning(
-    "If the primary failed now, writes would not resume automatically.",
-    "`guacamole explain --lost PRIMARY` says why: a member that is down, a standby that may not take over, or a pause (`guacamole resume`).",
-  ),
-} as const satisfies Readonly<Record<string, Trouble>>;
-
-export const WARNINGS = { ...CONDITIONS, ...STATUS_WARNINGS } as const;
-
 /** Only Prometheus sees these: they need its history, its limits, or a view from outside. */
 const ALERTS = {
   "no-member-answers": critical(
@@ -460,10 +454,9 @@ const ALERTS = {
 export const TROUBLES = { ...WARNINGS, ...ALERTS } as const;
 
 export type TroubleCode = keyof typeof TROUBLES;
-export type StatusWarningCode = keyof typeof STATUS_WARNINGS;
 export type WarningCode = keyof typeof WARNINGS;
 
-export const STATUS_WARNING_CODES = Object.keys(STATUS_WARNINGS) as readonly StatusWarningCode[];
+export const WARNING_CODES = Object.keys(WARNINGS) as readonly WarningCode[];
 
 /** Each member serves the remedies of its own release here, without a token. */
 export const REMEDIES_PATH = "/remedies";

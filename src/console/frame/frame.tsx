@@ -8,7 +8,7 @@ import { type Stamp, wallMs } from "../client/clock.ts";
 import { openAt } from "../client/hand-over.ts";
 import { notice, signOut } from "../client/session.ts";
 import { useRead } from "../client/use-read.ts";
-import { verdictOf } from "../now/verdict.ts";
+import { writesOf } from "../now/verdict.ts";
 import { Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Moment, Since } from "../parts/time.tsx";
@@ -21,7 +21,7 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
   const read = useRead("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
   const { value: cluster, asked, isStale } = read;
   const { id, title, View } = screen.value;
-  const verdict = cluster === null ? null : verdictOf(cluster, isStale);
+  const verdict = cluster === null ? null : writesOf(cluster, isStale);
   const heading = useRef<HTMLHeadingElement>(null);
   const shownId = useRef(id);
 
@@ -55,7 +55,9 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
             </span>
             {!isStale && Boolean(cluster?.warnings.length) && (
               <a href="#/now">
-                <Status tone="warn">{counted(cluster?.warnings.length ?? 0, "warning")}</Status>
+                <Status tone={cluster?.warnings[0]?.severity === "critical" ? "bad" : "warn"}>
+                  {counted(cluster?.warnings.length ?? 0, "warning")}
+                </Status>
               </a>
             )}
           </div>

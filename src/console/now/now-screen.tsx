@@ -45,13 +45,22 @@ export function NowScreen({
           <h2 id="verdict">{headline}</h2>
           {since !== null && (
             <p class="since">
-              {cluster.isCutOff ? "It has seen none since" : since.isExact ? "Since" : "At least since"}{" "}
+              {cluster.isCutOff
+                ? "It has seen no write accepted since"
+                : since.isExact
+                  ? "Since"
+                  : "At least since"}{" "}
               <Moment at={since.at} />, for <Since at={since.at} />
             </p>
           )}
           <p>
             <Advice text={reason} />
           </p>
+          {cluster.recentFailover != null && (
+            <p>
+              {cluster.recentFailover.text} <a href="#/history">Details</a>
+            </p>
+          )}
           {!cluster.isWritable && cluster.isInitialized && tone !== "good" && !isStale && (
             <WayOut cluster={cluster} />
           )}

@@ -1,4 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { worstWarning } from "../../api/status/worst-warning.ts";
 import { toneOf } from "../parts/member-tone.ts";
 import { sentence, type Tone } from "../parts/words.ts";
 
@@ -11,11 +12,17 @@ export interface Verdict {
   readonly since: { readonly at: string; readonly isExact: boolean } | null;
 }
 
-/** With these, some writes are refused, or not safe. */
-const AGAINST_WRITES: readonly string[] = ["read-only-by-default", "commits-unguarded", "disk-full"];
+/** The banner begins with the worst thing that is true: that writes are not accepted, or else the worst warning. */
+export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+  const writes = writesOf(cluster, isStale);
+  const worst = worstWarning(cluster);
+  if (worst === null || (writes.tone !== "good" && writes.tone !== "warn")) return writes;
+  const tone = worst.severity === "critical" ? "bad" : "warn";
+  return { ...writes, tone, headline: worst.text, reason: `${writes.headline}. ${writes.reason}` };
+}
 
 /** Whether writes are accepted. It says neither yes nor no where the answering member cannot know. */
-export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+export function writesOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   const { isWritable, members, freshness, raft, reign } = cluster;
   const member = freshness.answeredBy;
   const reason = sentence(
@@ -47,19 +54,16 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
       return {
         tone: "warn",
         headline,
-        reason: `${reason} ${member} hears no Raft leader, and without one there is no failover.`,
+        reason: `${reason} ${member} cannot reach a Raft leader, so no failover is possible.`,
         since,
       };
-    const isAtRisk =
-      cluster.pauses.length > 0 ||
-      members.some((each) => toneOf(each) !== "good") ||
-      cluster.warnings.some(({ code }) => AGAINST_WRITES.includes(code));
+    const isAtRisk = cluster.pauses.length > 0 || members.some((each) => toneOf(each) !== "good");
     return { tone: isAtRisk ? "warn" : "good", headline, reason, since };
   }
   if (cluster.isCutOff) {
-    const doubt = `${member} reaches no majority. If the others run and hear each other, they may have a primary that takes writes.`;
+    const doubt = `${member} cannot reach a majority of the members. If those are running and reach each other, they may have a primary that accepts writes.`;
     return {
-      tone: "warn",
+      tone: "bad",
       headline: `${member} cannot tell whether writes are accepted`,
       reason: `${reason} ${doubt}`,
       since: cluster.unwritableSince ?? null,

@@ -6,8 +6,8 @@ import { Advice } from "./command.tsx";
 export function Warnings({ warnings }: Pick<ClusterDocument, "warnings">) {
   return (
     <>
-      {warnings.map(({ code, text, hint }) => (
-        <Note key={text} tone="warn">
+      {warnings.map(({ code, severity, text, hint }) => (
+        <Note key={text} tone={severity === "critical" ? "bad" : "warn"}>
           <p>{text}</p>
           <p class="quiet">
             <Advice text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>

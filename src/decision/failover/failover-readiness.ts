@@ -18,6 +18,11 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
   const { reign } = state;
   if (reign === null || state.members.filter(({ kind }) => kind === "data").length < 2) return null;
   const { outcome, reason, detail, cohort, successorId } = explain(snapshot, [reign.primaryId]);
+  if (reason === "majority-lost")
+    return {
+      isPossible: false,
+      reason: `If the primary ${memberName(state, reign.primaryId)} fails, too few voting members are left for a quorum.`,
+    };
   if (outcome !== "failover" || successorId === null) {
     const why = reason === null ? "No member could take over." : REASONS[reason];
     return { isPossible: false, reason: detail === null ? why : `${why} (${detail})` };

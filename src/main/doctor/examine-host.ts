@@ -5,7 +5,7 @@
 
 import { existsSync } from "node:fs";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { STATUS_WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
+import { WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { findServer } from "../../supervisor/postmaster.ts";
@@ -51,7 +51,7 @@ export async function examineHost(
     ...programs,
     ...examineChanges(config),
     ...keysInData(config).map((key): HostFinding => {
-      const { meaning, remedy } = STATUS_WARNINGS["path-in-data"];
+      const { meaning, remedy } = WARNINGS["path-in-data"];
       return { subject: "configuration", state: "doubtful", detail: `${key}: ${meaning}`, hint: remedy };
     }),
     ...(postgres === null

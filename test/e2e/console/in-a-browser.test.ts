@@ -33,7 +33,7 @@ describeLife(
         const link = await linkOf(life, member);
         const first = await newTab(browser);
         await first.goto(link);
-        await headline(first, wording("writes-are-accepted"));
+        await first.locator(".verdict").getByText(wording("writes-are-accepted")).waitFor();
         expect(first.url()).toBe(`${originOf(member)}/console`);
         await first.reload();
         await first.getByRole("button", { name: wording("switch-over") }).waitFor();
@@ -177,7 +177,9 @@ describeLife(
           expect(await judgePage(page)).toEqual([]);
           await press(page, "Resume");
           await confirm(page, wording("automatic-failover-is-on"));
-          await headline(page, wording("writes-are-accepted"));
+          await headline(page, wording("no-failover-warning"));
+          await verdict.getByText(wording("writes-are-accepted")).waitFor();
+          await verdict.getByText(wording("recent-failover-from", former.name)).waitFor();
         });
         await life.cluster.start(former);
         await life.untilWhole();

@@ -96,7 +96,7 @@ describeLife(
           ).toBe(true);
           await judgeScreens(page);
           for (const member of [primary, first]) await life.cluster.start(member);
-          await headline(page, wording("writes-are-accepted"));
+          await page.locator(".verdict").getByText(wording("writes-are-accepted")).waitFor();
         });
         await life.untilWhole();
         await life.expectNothingLost();

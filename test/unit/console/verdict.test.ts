@@ -49,10 +49,23 @@ test("X1: an old answer is neither yes nor no", () => {
 });
 
 test("X1: a member that is cut off does not speak for the others", () => {
-  expect(verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false).headline).toContain(
-    wording("cannot-tell"),
-  );
+  const { headline, tone } = verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false);
+  expect(headline).toContain(wording("cannot-tell"));
+  expect(tone).toBe("bad");
 });
+
+test.each([
+  ["critical", "bad", "First."],
+  ["warning", "warn", "First."],
+  ["info", "good", wording("writes-are-accepted")],
+] as const)(
+  "the banner begins with the worst warning, and has its colour: %s",
+  (severity, tone, headline) => {
+    const warnings = [{ code: "disk-full" as const, severity, text: "First. Second.", hint: "" }];
+    expect(verdictOf({ ...HEALTHY, warnings }, false)).toMatchObject({ tone, headline });
+    expect(verdictOf({ ...STOPPED, warnings }, false).headline).toBe(wording("writes-are-not-accepted"));
+  },
+);
 
 test("X1: a primary that is read-only by default is not said to accept writes", () => {
   expect(verdictOf({ ...HEALTHY, isReadOnlyByDefault: true }, false)).toMatchObject({

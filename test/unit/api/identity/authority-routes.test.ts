@@ -81,7 +81,7 @@ describe("the cluster's CA", () => {
       endingRoleCertificates: [],
     });
     const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
-    expect(warnings).toMatchObject([
+    expect(warnings.filter(({ code }) => code === "authority-changing")).toMatchObject([
       {
         code: "authority-changing",
         text: recorded("clusters-certificate-authority-is-being"),

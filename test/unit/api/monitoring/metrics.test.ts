@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/cluster/monitoring/warning-codes.ts";
+import { TROUBLES, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 import {
   createFake,
   type Fake,
@@ -27,7 +27,7 @@ test("each code has a series, which counts its warnings", async () => {
   fake.local = statusOf(M1, PRIMARY, problem);
   fake.observations.set(M2, observed(statusOf(M2, STANDBY, problem)));
   const lines = await linesOf(fake, "warning");
-  expect(lines).toHaveLength(STATUS_WARNING_CODES.length);
+  expect(lines).toHaveLength(WARNING_CODES.length);
   expect(lines.filter((line) => !line.endsWith(" 0"))).toEqual([
     'guacamole_warning{code="start-refused",severity="critical"} 2',
   ]);

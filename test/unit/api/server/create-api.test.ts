@@ -732,9 +732,9 @@ describe("read requests", () => {
     const { warnings, members } = (await (await ask(fake, "/v1/cluster")).json()) as ClusterDocument;
     expect(members[0]).toMatchObject({ release: "1.1 (b)", supervisor });
     expect(members[1]).toMatchObject({ release: null, supervisor: null });
-    expect(warnings.map(({ code, text }) => [code, text])).toEqual([
-      ["releases-differ", recorded("members-run-different-releases")],
-      ["releases-differ", recorded("its-supervisor-runs-release-member")],
+    expect(warnings.filter(({ code }) => code === "releases-differ").map(({ text }) => text)).toEqual([
+      recorded("members-run-different-releases"),
+      recorded("its-supervisor-runs-release-member"),
     ]);
   });
 

@@ -47,6 +47,7 @@ test("a disk that is nearly full is a warning, with what takes the room and why 
   });
   expect(warning).toEqual({
     code: "disk-low",
+    severity: "warning",
     text: recorded("disk-of-with-postgresqls-data"),
     hint: recorded("enlarge-disk-or-free-space"),
   });

@@ -144,7 +144,7 @@ test.each<[Parameters, BackupsSpec, string | null]>([
 
 test("status says that no backup is known, without a warning, until one has succeeded", async () => {
   begin({}, {});
-  expect((await status()).warnings).toEqual([]);
+  expect((await status()).warnings.filter(({ code }) => code !== "not-writable")).toEqual([]);
   expect((await member.guacamole(["status"])).out).toContain(wording("knows-of-no-backup"));
   const line = { atMs: 2, message: "done" };
   const succeeded = { operationId: "op", member: "m1", startedAtMs: 1, endedAtMs: 2, line };

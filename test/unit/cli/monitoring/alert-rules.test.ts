@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { alertRules, DEFAULT_CHOICES, ruleFile } from "../../../../src/cli/monitoring/alert-rules.ts";
-import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/cluster/monitoring/warning-codes.ts";
+import { TROUBLES, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-rules-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -182,7 +182,8 @@ describe.skipIf(Bun.which("promtool") === null)(
     });
 
     test("each warning is one alert", () => {
-      const codes = STATUS_WARNING_CODES.filter((code) => code !== "majority-lost");
+      const measured = ["not-writable", "majority-lost", "no-failover", "member-unreachable"];
+      const codes = WARNING_CODES.filter((code) => !measured.includes(code));
       const all = Object.fromEntries(
         codes.map((code) => [`guacamole_warning{code="${code}",severity="${TROUBLES[code].severity}"}`, 2]),
       );

@@ -240,7 +240,8 @@ describe("status", () => {
     const troubled = { ...cluster, members, isWritable: false };
     const text = colorStatus(troubled);
     expect(Bun.stripANSI(text)).toBe(renderStatus(troubled));
-    expect(text).toStartWith("\u001b[31mcluster orders");
+    expect(text).toStartWith("\u001b[31mCRITICAL");
+    expect(text).toContain("\u001b[31mcluster orders");
     expect(
       text
         .split("\u001b[33m")

@@ -73,9 +73,9 @@ function withoutLeader(lostIds: readonly string[], isExact = true) {
 
 test("it says since when writes are refused, and whether that is the very beginning", () => {
   const since = (words: string, { writableReason }: ClusterDocument) =>
-    `\n${wording("render-status-not-writable", ` ${words} 1970-01-01T00:00:03.000Z`, writableReason)}`;
+    `CRITICAL: ${wording("render-status-not-writable", ` ${words} 1970-01-01T00:00:03.000Z`, writableReason)}`;
   const [exact, inexact] = [withoutLeader([M1]), withoutLeader([M1], false)];
-  expect(renderStatus(exact)).toContain(since("since", exact));
+  expect(renderStatus(exact)).toStartWith(since("since", exact));
   expect(renderStatus(inexact)).toContain(since(wording("at-least-since"), inexact));
 });
 

@@ -1,0 +1,35 @@
+/** The last failover in a few sentences, for whoever opens `status` or the console on the day after it. */
+import { pauseOf } from "../../cluster/failover/write-pause.ts";
+import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
+import { isReason, REASONS } from "../../decision/reasons.ts";
+import { renderMs } from "../failover/failover-steps.ts";
+import { toInstant, toSecond } from "../http/instant.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+
+const RECENT_MS = 24 * 3_600_000;
+
+/** Switchovers, restores and major upgrades have records too, but they surprise nobody. */
+const isFailover = ({ kind, reason }: FailoverRecord) =>
+  kind === "automatic" || reason === "operator" || reason === "loss-accepted";
+
+export function describeRecentFailover(
+  { failovers = [] }: ClusterState,
+  wallMs: number,
+): NonNullable<ClusterDocument["recentFailover"]> | null {
+  const record = failovers.findLast(isFailover);
+  if (record === undefined || wallMs - record.atMs > RECENT_MS) return null;
+  const { number, from, to, atMs, reason, loss, lost } = record;
+  const what =
+    to === from ? `Restart of the primary ${from}` : `Failover from ${from}${to === null ? "" : ` to ${to}`}`;
+  const downtimeMs = pauseOf(failovers, record);
+  const { count = 0, first = [] } = lost?.emptied ?? {};
+  const more = count > first.length ? `, and ${count - first.length} more` : "";
+  const sentences = [
+    `${what} at ${toSecond(atMs)}${to === null ? ", not finished" : ""}.`,
+    isReason(reason) && `Cause: ${REASONS[reason]}`,
+    downtimeMs !== null && `Writes were unavailable for ${renderMs(downtimeMs)}.`,
+    loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
+    count > 0 && `It emptied the unlogged tables ${first.join(", ")}${more}.`,
+  ];
+  return { number, at: toInstant(atMs), text: sentences.filter(Boolean).join(" ") };
+}
