@@ -63,7 +63,7 @@ const SHARED_EVERY_MS = 30_000;
 const IDLE_MS = 3_600_000;
 const OUTDATED = "PostgreSQL's certificates or the members' password are not up to date";
 const HELD =
-  "PostgreSQL does not use the certificate files of guacamole.toml yet. With them members ask each other for a password";
+  "PostgreSQL does not use the certificate files of guacamole.toml yet. With those files, members authenticate to each other with a replication password";
 
 export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideLoop {
   readonly name = "postgres-tls";
@@ -188,11 +188,11 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     const why = whyNoPassword(state);
     if (why !== null || state.following == null) return why;
     if (status()?.postgres.kind !== "standby")
-      return "this host's data shows only once it runs that it has it";
+      return "that password can be checked only when PostgreSQL on this host runs as a standby";
     if (await isVerifierOf(memberPasswordOf(state), await storedVerifier())) return null;
     return state.following.source === null
-      ? "it has not come with the other site's WAL yet"
-      : `the data has not that of the source's login as a SCRAM verifier. Run on the source: SET password_encryption = 'scram-sha-256'; ALTER ROLE ${REPLICATION_ROLE} PASSWORD '…' VALID UNTIL 'infinity'`;
+      ? "that password has not been replicated from the other site yet"
+      : `the replicated data has no SCRAM verifier for the password with which this cluster logs in to its source. Run on the source: SET password_encryption = 'scram-sha-256'; ALTER ROLE ${REPLICATION_ROLE} PASSWORD '…' VALID UNTIL 'infinity'`;
   }
 
   /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
@@ -237,8 +237,8 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     }
     if (clients?.ok === true) this.#clients = clients.value;
     const unusable = [
-      ...(shown?.ok === false ? [`PostgreSQL keeps the certificate that it has: ${shown.error}`] : []),
-      ...(clients?.ok === false ? [`PostgreSQL keeps the CAs that it has: ${clients.error}`] : []),
+      ...(shown?.ok === false ? [`PostgreSQL keeps its current certificate: ${shown.error}`] : []),
+      ...(clients?.ok === false ? [`PostgreSQL keeps its current client CAs: ${clients.error}`] : []),
     ];
     for (const why of unusable)
       if (!this.#unusable.includes(why)) log.warn("certificate.own-unusable", { why });

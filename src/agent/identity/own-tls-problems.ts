@@ -23,7 +23,7 @@ export function ownTlsProblems(
     ];
   if (inUse === undefined)
     return [
-      "its supervisor is of an older release, which neither uses your own certificates nor connects to a PostgreSQL that does: upgrade it",
+      "its supervisor is of an older release, which cannot use your own certificates or connect to a PostgreSQL that uses them: upgrade guacamole on that host",
     ];
   if (inUse === null) return [];
   const { shown, clientAuthorities, hasClientRevocations } = inUse;
@@ -59,12 +59,12 @@ export function listProblems({ cover }: Clients, wallMs: number): readonly strin
   return [
     ...unlisted.map(
       (name) =>
-        `client-crl-file has no list of ${name}, so PostgreSQL refuses the certificates below that CA: add it`,
+        `client-crl-file has no list of ${name}, so PostgreSQL refuses all certificates of that CA: add its revocation list`,
     ),
     ...(endsAtMs === null || endsAtMs > wallMs
       ? []
       : [
-          `a list in client-crl-file expired at ${new Date(endsAtMs).toISOString()}, so PostgreSQL refuses the certificates of its CA: replace it`,
+          `a revocation list in client-crl-file expired at ${new Date(endsAtMs).toISOString()}, so PostgreSQL refuses the certificates of its CA: replace it`,
         ]),
   ];
 }

@@ -3,7 +3,8 @@ import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 
 const instant = (ms: number) => new Date(ms).toISOString();
-const onlyFrom = (ms: number) => `is valid only from ${instant(ms)} by this host's clock, and is taken then`;
+const onlyFrom = (ms: number) =>
+  `is valid only from ${instant(ms)} by this host's clock, and will be used from then on`;
 
 function endOf({ endsAtMs, path }: Pick<NonNullable<OwnTlsInUse["shown"]>, "endsAtMs" | "path">): number {
   return Math.min(endsAtMs, path?.intermediatesEndAtMs ?? endsAtMs);
@@ -20,7 +21,7 @@ export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: numbe
 /** The same for revocation lists. OpenSSL needs one valid list of each CA. */
 export function whyClientsWait({ cover }: Clients, inUse: OwnTlsInUse, wallMs: number): string | null {
   if (cover === null) return null;
-  const subject = "a list in client-crl-file";
+  const subject = "a revocation list in client-crl-file";
   const starts = cover.spans
     .map((group) => group.filter(({ endsAtMs }) => endsAtMs > wallMs).map(({ startsAtMs }) => startsAtMs))
     .flatMap((group) => (group.length === 0 ? [] : [Math.min(...group)]));

@@ -33,8 +33,8 @@ export interface KubernetesApi {
 /** What a person can do about it. */
 export function hintOn({ status }: KubernetesFailure): string {
   if (status === 404)
-    return "'helm upgrade' makes it again. A tool that deploys the chart must not leave out EndpointSlices.";
+    return "'helm upgrade' creates it again. A tool that deploys the chart must not leave out EndpointSlices.";
   if (status === 401 || status === 403)
-    return "The pod's service account needs 'get' and 'update' on it: 'helm upgrade' makes the Role again.";
-  return "It is tried again by itself. Commits are safe meanwhile, and failover works.";
+    return "The pod's service account needs 'get' and 'update' on it: 'helm upgrade' creates the Role again.";
+  return "guacamole retries automatically. Commits are safe meanwhile, and failover works.";
 }

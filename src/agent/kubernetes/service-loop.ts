@@ -49,12 +49,18 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     const about = this.options.service;
     const primary = this.#missedPrimary();
     return primary === null
-      ? [{ about, text: `The Service ${about} would not follow a change of the cluster: ${why}.`, hint }]
+      ? [
+          {
+            about,
+            text: `The Service ${about} would not be updated after a failover or another change: ${why}.`,
+            hint,
+          },
+        ]
       : [
           {
             about,
             isAstray: true,
-            text: `The Service ${about} may not lead to the primary ${primary}: ${why}.`,
+            text: `The Service ${about} may not point to the primary ${primary}: ${why}.`,
             hint,
           },
         ];
@@ -91,9 +97,12 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
       const why =
         decision.reason === "other-cluster"
           ? `it belongs to another cluster, whose member ${decision.writer} wrote it`
-          : "a later leader has written it";
+          : "a newer Raft leader has written it";
       // A leader that was replaced learns of it within this time.
-      return this.#failed(why, `Each cluster needs its own Services. If only this one is left: '${forget}'.`);
+      return this.#failed(
+        why,
+        `Each cluster needs its own Services. If the other cluster is gone, run '${forget}'.`,
+      );
     }
     if (decision.reason === "differs") {
       const written = await this.options.api.replace(withSlice(found.value, decision.slice));

@@ -72,7 +72,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const wasUnread = this.#wasUnread;
     this.#wasUnread = !found.ok;
     if (!found.ok) {
-      const text = `A change of the chart's spec or members would not be seen: ${found.error.why}.`;
+      const text = `guacamole cannot read the chart's Secret, so it would miss a change of the values 'spec' or 'members': ${found.error.why}.`;
       if (wasUnread) this.#tell([{ text, hint: hintOn(found.error) }]);
       return LOOK_MS;
     }
@@ -104,8 +104,8 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
       isBusy: false,
       troubles: [
         {
-          text: `The chart asks for ${wanted.count} members, and the others are not removed: ${why}`,
-          hint: "It is tried again by itself. Their volumes stay, so the former number of members brings them back.",
+          text: `The chart asks for ${wanted.count} members, but the surplus members have not been removed: ${why}`,
+          hint: "guacamole retries automatically. Their volumes are kept, so scaling back up brings them back.",
         },
       ],
     });
@@ -115,7 +115,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
       case "under-way":
         return { isBusy: true, troubles: [] };
       case "too-few-left":
-        return stuck(`${step.lacking.join(", ")} must be a member with data first.`);
+        return stuck(`${step.lacking.join(", ")} must first join the cluster and get a copy of the data.`);
       case "primary-surplus": {
         const refusals: string[] = [];
         for (const to of step.successors) {
@@ -156,8 +156,8 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     if (!applied.ok)
       return applied.error.status >= 500
         ? waitWith(LOOK_MS, {
-            text: `The chart's spec is not known to be applied yet: ${applied.error.why}`,
-            hint: "It is tried again by itself.",
+            text: `The chart's spec may not be applied yet: ${applied.error.why}`,
+            hint: "guacamole retries automatically.",
           })
         : waitWith(SPEC_RETRY_MS, {
             text: `The chart's spec is refused: ${applied.error.why}`,
@@ -175,7 +175,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     this.#unnoted = noted.ok ? [] : applied.value;
     if (noted.ok || noted.error.status === 409) return null;
     return waitWith(SPEC_RETRY_MS, {
-      text: `The chart's spec is applied again and again, because that cannot be noted: ${noted.error.why}.`,
+      text: `The chart's spec is applied repeatedly, because guacamole cannot mark its Secret as applied: ${noted.error.why}.`,
       hint: hintOn(noted.error),
     });
   }
@@ -224,6 +224,6 @@ function describeRemoved(
     .filter((name) => isIn(removed, name) && !isIn(members, name))
     .map((name) => ({
       text: `The chart asks for ${name}, which was removed from the cluster. It joins again only with an empty volume.`,
-      hint: `If its pod still has the old one, this deletes that copy of the data: 'kubectl -n ${namespace} delete pvc/data-${name} pod/${name}'.`,
+      hint: `If its pod still has the old volume, this deletes that copy of the data: 'kubectl -n ${namespace} delete pvc/data-${name} pod/${name}'.`,
     }));
 }

@@ -122,14 +122,16 @@ async function askPooler(
   const pooler = memberName(consensus.state, poolerId);
   const deadlineMs = Math.max(request.withinMs, LEAVE_MS_MIN) + ANSWER_MS;
   const isReached = poolerId === selfId || consensus.observations.get(poolerId)?.isConnected === true;
-  const asked = isReached ? ask(poolerId, DRAIN_POOLER, request) : Promise.resolve(err("its member is away"));
+  const asked = isReached
+    ? ask(poolerId, DRAIN_POOLER, request)
+    : Promise.resolve(err("its member is unreachable"));
   const answer = await within(asked, deadlineMs, {
     clock,
     what: "its member",
   }).catch((error: unknown) => err(messageOf(error)));
   if (answer.ok) return ok(answer.value.map((each) => ({ ...each, pooler })));
   return err(
-    `clients of the pooler of ${pooler} may get errors, because it has not let go (${answer.error})`,
+    `clients of the pooler on ${pooler} may get errors, because it has not released its connections to this server (${answer.error})`,
   );
 }
 
@@ -150,5 +152,7 @@ async function giveUp(parts: DrainParts, stopId: string, holdUps: readonly HoldU
   if (change === null) return;
   await propose(parts, change, PROPOSAL_MS);
   if (plannedStopOf(consensus.state) === stopId)
-    throw new Error(`PostgreSQL is not stopped while these run: ${describeHoldUps(holdUps)}`);
+    throw new Error(
+      `PostgreSQL is not stopped while these transactions are open: ${describeHoldUps(holdUps)}`,
+    );
 }

@@ -155,7 +155,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   async turn(): Promise<number> {
     const told = this.#report?.settingsId;
     const problem = await this.#tell().catch(
-      (error: unknown) => `the supervisor does not say how it is: ${messageOf(error)}`,
+      (error: unknown) => `the supervisor did not report the pooler's state: ${messageOf(error)}`,
     );
     if (problem !== null) throw new Error(problem);
     return this.#report?.state === "starting" || this.#report?.settingsId !== told ? STARTING_MS : TELL_MS;

@@ -222,4 +222,4 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
 }
 
 const OLD_SUPERVISOR =
-  "the supervisor runs an older release that cannot end break-glass access in time: end that process, and the member starts a new one";
+  "the supervisor runs an older release that cannot end break-glass access in time: stop the 'guacamole supervise' process on this host, and guacamole starts a new one";

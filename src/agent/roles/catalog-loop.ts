@@ -80,7 +80,7 @@ interface Failed extends CatalogFailure {
 const IN_VAIN: CatalogFailure = {
   isPassing: false,
   message:
-    "PostgreSQL accepts the change, but does not show it: it stores another form of it, somebody else granted it, or somebody reverts it.",
+    "PostgreSQL accepted the change, but does not show it in its catalogs. It may store the value in another form, another role may have granted the privilege, or somebody keeps reverting the change.",
 };
 
 const NOTHING: DeclaredReport = { revision: null, problems: [], corrected: [] };
@@ -274,7 +274,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const targets = newTargets(declared, observed, dropTargets, isStale);
     if (Object.keys(targets).length === 0) return dropTargets;
     if (!(await record(this.options, { kind: "note-drops", targets })))
-      throw new Error("the objects of new drops could not be noted in the cluster state");
+      throw new Error("the objects to be dropped could not be recorded in the cluster state");
     return { ...targets, ...consensus.state.dropTargets };
   }
 
@@ -410,7 +410,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       ...item,
       what,
       state: "drift" as const,
-      reason: `Not as declared: ${what}.`,
+      reason: `Differs from the spec: ${what}.`,
     }));
     const failed = steps.flatMap((step): readonly DeclaredProblem[] => {
       const failure = this.#failed.get(keyOf(step, declared));

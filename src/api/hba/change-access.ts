@@ -19,7 +19,7 @@ import { validateRules } from "./validate-rules.ts";
 
 /** The parts that all these endpoints declare alike. */
 export const ACCESS_CHANGE = {
-  query: { dryRun: queryFlag("Try them, and change nothing") },
+  query: { dryRun: queryFlag("Check the rules, and change nothing") },
   answers: { 200: HbaSchema },
   memory: ({ ports }: Pick<Call, "ports">) => tryingOnce(ports),
   show: showChanged,

@@ -71,7 +71,7 @@ function whereInForce(
 ): Pick<HbaDocument["members"][number], "state" | "problem"> {
   const status = statusOf(snapshot, id);
   if (status === null || isUnreachable(snapshot, id))
-    return { state: "unknown", problem: "the member does not answer" };
+    return { state: "unknown", problem: "the member is not responding" };
   if (status.postgres.kind === "unknown") return { state: "unknown", problem: status.postgres.detail };
   const wanted = givenAccess(snapshot.state)?.revision ?? null;
   const { revision = null, problem = null, askedRevision = wanted } = status.access ?? {};

@@ -26,7 +26,10 @@ export function explainHba(
   const { user, database = user, isReplication = false, encryption = "none", memberOf } = request;
   const address = request.address === undefined ? undefined : addressOf(request.address);
   if (address === undefined && encryption !== "none")
-    throw invalid("encryption", "a connection over the Unix socket has none: send an address");
+    throw invalid(
+      "encryption",
+      "a connection over the Unix socket is never encrypted: give the client's address",
+    );
   const { member, role, major } = placeOf(snapshot, request.member);
   const powerful = snapshot.state.powerfulRoles ?? null;
   const said = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };
@@ -104,9 +107,9 @@ function sentenceOf(rule: Placed | null, open: HbaExplanationDocument["open"]): 
       : `It matches ${nameOf(rule)}: ${outcomeOf(rule)}`;
   if (open.length === 0) return `${otherwise}.`;
   const may = open
-    .map((each) => `${nameOf(each.rule)} (${outcomeOf(each.rule)}): ${each.unknown}`)
+    .map((each) => `${nameOf(each.rule)} (${outcomeOf(each.rule)}), depending on ${each.unknown}`)
     .join("; ");
-  return `It depends on something that only the server knows. It may match ${may}. Otherwise: ${otherwise}.`;
+  return `Only the server can decide. The connection may match ${may}. Otherwise: ${otherwise}.`;
 }
 
 /** How to refuse such a client without TLS, if the rule lets it in. */
@@ -117,7 +120,7 @@ function tlsAdvice(rule: Placed | null): string {
   const command = isPlain
     ? `'guacamole hba change ${rule.number} ${line}'`
     : "the type hostssl for this rule";
-  return ` Its data is not encrypted; ${command} requires TLS.`;
+  return ` The connection is not encrypted; ${command} requires TLS.`;
 }
 
 function isLoopback(address: string): boolean {
@@ -131,7 +134,7 @@ function nameOf({ number, origin }: Placed): string {
 function outcomeOf({ method }: Placed): string {
   if (method === "reject") return "it is refused";
   if (method === "trust") return "everybody can connect without authentication";
-  return `${method} decides`;
+  return `the client must authenticate with ${method}`;
 }
 
 function invalid(field: string, message: string): ApiProblem {

@@ -82,7 +82,7 @@ export async function validateRules(
       status: 422,
       code: "hba-refused",
       detail: `${first?.field}: ${first?.message}. Nothing was changed.`,
-      hint: "PostgreSQL rejected them. Correct the rules and send them again.",
+      hint: "PostgreSQL rejected the rules. Correct them and send them again.",
       errors,
     });
   }
@@ -122,7 +122,10 @@ function refusals(
     const rule = hba.indexOf(fault.line ?? "");
     const map = identMaps.indexOf(fault.line ?? "");
     const field = rule !== -1 ? `rules.${rule + 1}` : map !== -1 ? `identMaps.${map + 1}` : "rules";
-    return { field, message: `PostgreSQL ${trial.version} of ${member.name} says: ${describeFault(fault)}` };
+    return {
+      field,
+      message: `PostgreSQL ${trial.version} on ${member.name} reports: ${describeFault(fault)}`,
+    };
   });
 }
 

@@ -19,7 +19,7 @@ import type { Warning } from "../status/warning.ts";
 import type { AuthorityDocument } from "./authority-documents.ts";
 
 const WAITS: Readonly<Record<AuthorityWait, string>> = {
-  silent: "it does not answer",
+  silent: "it is not responding",
   "old-release": "it has not reported yet which authorities it trusts",
   trust: "it does not trust both authorities yet",
   certificate: "it still has a certificate of the other authority",

@@ -30,7 +30,7 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
             about: key,
             reporters: hosts.map(({ name }) => name),
             text: `${namesOf(those)}: ${text}`,
-            hint: `Set [postgres] ${key} alike on all hosts.`,
+            hint: `Set [postgres] ${key} consistently in guacamole.toml on all hosts.`,
           },
         ];
   const all = new Set(
@@ -44,7 +44,7 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
     ...warn(
       hosts.filter(({ shown }) => shown === null),
       hosts,
-      "PostgreSQL shows the cluster's certificate, and on other hosts your own. A failover would lock out clients that verify the server",
+      "PostgreSQL presents a certificate of the cluster's CA, while other hosts present your own. A failover would lock out clients that verify the server",
       "certificate-file and key-file",
     ),
     ...describeDifferentRoots(hosts),
@@ -58,7 +58,7 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
     ...warn(
       trusting.filter(({ hasClientRevocations }) => !hasClientRevocations),
       trusting,
-      "PostgreSQL has no revocation lists of your CAs, and other hosts have. It accepts certificates that they refuse",
+      "PostgreSQL has no revocation lists of your CAs, but other hosts do. It accepts revoked certificates that they refuse",
       "client-crl-file",
     ),
   ];
@@ -80,8 +80,8 @@ export function describeDifferentRoots(hosts: readonly Pick<Host, "name" | "show
       code: "certificate",
       about: "roots",
       reporters: roots.map(({ host }) => host),
-      text: `PostgreSQL's certificates lead to different CAs (${each.join("; ")}). A failover would lock out clients that trust only one of them`,
-      hint: "Give all hosts certificates below one root, each with its intermediate CAs in [postgres] certificate-file.",
+      text: `PostgreSQL's server certificates have different root CAs (${each.join("; ")}). A failover would lock out clients that trust only one of them`,
+      hint: "Give all hosts certificates under one root CA, each with its intermediate CAs in [postgres] certificate-file.",
     },
   ];
 }

@@ -71,7 +71,7 @@ function problemOf({ kind, why, by }: NotIdentified): ApiProblem {
     status: 503,
     code: "identity-provider-unavailable",
     detail: "This token cannot be checked now: its issuer's keys could not be loaded.",
-    hint: "Try again in half a minute, use a token of guacamole's own, or the Unix socket on a member's host.",
+    hint: "Try again in 30 s. Meanwhile, use one of guacamole's own tokens, or the local socket on a member's host.",
     headers: { "retry-after": "30" },
     by,
     why,

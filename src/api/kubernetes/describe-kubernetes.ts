@@ -14,8 +14,8 @@ export function describeKubernetesTroubles(snapshot: ClusterSnapshot): Warning[]
       {
         code: "kubernetes-not-kept",
         reporters: [],
-        text: `The Raft leader ${leader} is no pod, so no Service follows a change of the primary.`,
-        hint: `'guacamole member demote-voter ${leader}' lets a pod lead.`,
+        text: `The Raft leader ${leader} does not run in a pod, so the Services would not be updated after a failover.`,
+        hint: `'guacamole member demote-voter ${leader}' lets a pod become the Raft leader.`,
       },
     ];
   return (status?.pod?.troubles ?? []).map(({ about, isAstray, text, hint }) => ({

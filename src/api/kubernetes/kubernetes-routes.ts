@@ -8,7 +8,7 @@ export const kubernetesRoutes = [
     scope: "operator",
     group: "members",
     summary: "Show whether the Helm chart still asks for this member",
-    description: "The member asks Kubernetes now. The leader removes a member that is surplus.",
+    description: "The member asks Kubernetes now. The Raft leader removes a member that is surplus.",
     answers: { 200: t.Object({ member: t.String(), isSurplus: t.Boolean() }) },
     async show({ ports }) {
       const wanted = await ports.wantedPods();
@@ -20,8 +20,8 @@ export const kubernetesRoutes = [
       throw new ApiProblem({
         status: 503,
         code: "kubernetes-unavailable",
-        detail: `The number of members cannot be read: ${wanted.error}.`,
-        hint: "'guacamole status' says what the leader finds.",
+        detail: `The chart's number of members cannot be read: ${wanted.error}.`,
+        hint: "'guacamole status' shows the problems that the Raft leader has with Kubernetes.",
       });
     },
   }),

@@ -34,8 +34,8 @@ export function adviceOnAltered(snapshot: ClusterSnapshot): ClusterDocument["adv
   const more = differing.length > NAMES_TOLD ? `, and ${differing.length - NAMES_TOLD} more` : "";
   return [
     {
-      text: `Values of ALTER SYSTEM differ between the members, so a failover or switchover changes them: ${told.map(({ place }) => place).join(", ")}${more}.`,
-      hint: `'guacamole config set ${told.map(({ assignment }) => assignment).join(" ")}${declare}' keeps them on all members; with --member, on one. 'guacamole config diff' shows the values.`,
+      text: `Values set with ALTER SYSTEM differ between the members, so a failover or switchover changes them: ${told.map(({ place }) => place).join(", ")}${more}.`,
+      hint: `'guacamole config set ${told.map(({ assignment }) => assignment).join(" ")}${declare}' sets them on all members, or with --member on one. 'guacamole config diff' shows the values.`,
     },
   ];
 }

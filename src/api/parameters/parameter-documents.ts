@@ -158,7 +158,7 @@ export const ParametersSchema = t.Object(
     unapplied: t.Optional(
       t.Array(t.Object({ member: t.String(), why: t.String() }), {
         description:
-          "Members that have not applied this generation yet, and what they wait for. Absent: none",
+          "Members that have not applied this spec version yet, and what they wait for. Absent: none",
       }),
     ),
     notices: t.Array(t.String(), { description: "Which effects of the change come later" }),

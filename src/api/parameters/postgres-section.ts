@@ -85,7 +85,7 @@ export function keepingArchive({ spec, members }: ClusterState, sent: ClusterSpe
   if (hasBothArchivers(target.postgres, ids) && !hasBothArchivers(spec.postgres, ids))
     throw contradiction(
       "postgres.parameters",
-      "a server would have both archive_command and archive_library. Set the one that is to go to ''",
+      "a server would have both archive_command and archive_library. Set one of them to ''",
     );
   return target;
 }

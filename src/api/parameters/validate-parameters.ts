@@ -1,6 +1,7 @@
 /** Checks a change of parameters with the servers that it is for, before it is proposed. */
 
 import type { MemberId } from "../../base/ids.ts";
+import { didYouMean } from "../../base/nearest.ts";
 import { err } from "../../base/result.ts";
 import { whyFormerArchive } from "../../cluster/major/former-archives.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -57,7 +58,7 @@ export async function validateParameters(
   const { state } = snapshot;
   refuseMasks(state, change);
   refuseUnlessAllowed(caller, state.spec.postgres?.parameters ?? {}, change);
-  refuseIssues(checkNames(change));
+  await refuseIssues(ports, snapshot, checkNames(change));
   refuseFormerArchive(state, change);
   // A change of `drift` alone needs no PostgreSQL.
   const isBeforeStart = state.reign === null && state.following == null && namesOf(change).length > 0;
@@ -72,14 +73,18 @@ export async function validateParameters(
   const needed = setsValues ? requireServers(state, change, servers, answers) : [];
   const present = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
   const isOwn = (name: string) => declares || present.has(name);
-  refuseIssues(checkAgainstServers(change, after, servers, isOwn, (name) => !isCustom(name)));
+  await refuseIssues(
+    ports,
+    snapshot,
+    checkAgainstServers(change, after, servers, isOwn, (name) => !isCustom(name)),
+  );
   refuseTooFewPrepared(change, after, servers);
   // One server asks its libraries, and each tries whether it has them.
   const { tried, untried } = await tryEverywhere(ports, state, after, setsValues ? servers : [], (server) =>
     needed.includes(server.memberId) ? namesForLibraries(change, after, server, isOwn) : [],
   );
   const asked = tried.filter(({ memberId }) => needed.includes(memberId));
-  refuseIssues(checkAgainstServers(change, after, asked, isOwn, isCustom));
+  await refuseIssues(ports, snapshot, checkAgainstServers(change, after, asked, isOwn, isCustom));
   const notices = [
     ...noticesOf(
       change,
@@ -127,7 +132,7 @@ function refuseFormerArchive(
       status: 422,
       code: "parameter-refused",
       detail: `${why}, and their WAL would mix. Nothing was changed.`,
-      hint: "Keep the present archive_command and restore_command, or set archive_mode=off. If that place is empty now, end the command with ' # emptied', or name the library with '.so' or its path.",
+      hint: "Keep the present archive_command and restore_command, or set archive_mode=off. If you have emptied that archive, change the value so that it counts as new: append ' # emptied' to the command, or give the library with '.so' or its path.",
     });
   }
 }
@@ -139,21 +144,38 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
   ];
   if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
   throw lacksScope(
-    `${guarded.join(", ")}: this can end archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    `${guarded.join(", ")}: this can stop WAL archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );
 }
 
-/** @throws {ApiProblem} 422 that lists all of them. */
-function refuseIssues(issues: readonly ParameterIssue[]): void {
+/** @throws {ApiProblem} 422 that lists all of them, each unknown name with the similar one that a server has. */
+async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: readonly ParameterIssue[]) {
   const [first] = issues;
   if (first === undefined) return;
+  const hasUnknown = issues.some(({ code }) => code === "parameter-unknown");
+  const answers = hasUnknown ? [...(await askAll(ports, snapshot, null)).values()] : [];
+  const known = answers.flatMap((each) => (each.ok ? each.value.settings : []));
+  const errors = issues.map(({ name, message }) => ({
+    field: name,
+    message: message + similarTo(name, known),
+  }));
   throw new ApiProblem({
     status: 422,
     code: first.code,
-    detail: `${issues.map(({ message }) => message).join(" ")} Nothing was changed.`,
-    errors: issues.map(({ name, message }) => ({ field: name, message })),
-    hint: `'guacamole config show ${first.name}' shows the active value and the possible ones.`,
+    detail: `${errors.map(({ message }) => message).join(" ")} Nothing was changed.`,
+    errors,
+    hint:
+      first.code === "parameter-unknown"
+        ? "'guacamole config show --all' lists the parameters."
+        : `'guacamole config show ${first.name}' shows its active value and its type or range.`,
   });
+}
+
+/** A library's parameter is compared only with that library's, because PostgreSQL may have one of the same name. */
+function similarTo(name: string, known: readonly { readonly name: string }[]): string {
+  const prefix = name.slice(0, name.indexOf(".") + 1);
+  const names = known.map((each) => each.name.toLowerCase()).filter((each) => each.startsWith(prefix));
+  return didYouMean(name, names);
 }
 
 /** The trial start knows only of prepared transactions that a checkpoint has seen. @throws {ApiProblem} 422 */
@@ -182,7 +204,7 @@ function refuseDuringFirstStart(snapshot: ClusterSnapshot): void {
     return;
   throw conflict(
     "not-initialized",
-    "PostgreSQL is just being initialized. Nothing was changed.",
+    "PostgreSQL is still being initialized. Nothing was changed.",
     `Try again when it runs: ${firstStep(snapshot)}.`,
   );
 }
@@ -278,7 +300,7 @@ function unaskedNotices(state: ClusterState, answers: Answers): readonly string[
     answers.get(member.id)?.ok === true
       ? []
       : [
-          `${member.name}: its PostgreSQL has not checked the parameters (${whyNot(answers, member)}). It gets them when it is back.`,
+          `${member.name}: its PostgreSQL has not checked the parameters (${whyNot(answers, member)}). It applies them when it is back.`,
         ],
   );
 }

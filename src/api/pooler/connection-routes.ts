@@ -79,7 +79,7 @@ export const connectionRoutes = [
     group: "roles",
     summary: "Terminate a role's connections to all poolers and servers",
     description:
-      "Its open transactions are rolled back. It need not be declared, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
+      "Its open transactions are rolled back. It need not be managed by guacamole, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
     params: ROLE_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: DisconnectedSchema },

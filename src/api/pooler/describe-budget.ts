@@ -19,7 +19,7 @@ export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools
   if (budget === null) return [];
   if (budget.connections === 0)
     return [
-      `max_connections (${budget.maxConnections}) leaves the poolers no budget, so each pool gets one connection. ${MORE}`,
+      `max_connections (${budget.maxConnections}) leaves no connections for the poolers, so each pool gets one connection. ${MORE}`,
     ];
   const wanted = pools
     .map(({ role, activeClients, waitingClients }) =>
@@ -32,7 +32,7 @@ export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools
   const total = wanted.reduce((sum, count) => sum + count, 0);
   if (total <= budget.connections) return [];
   return [
-    `The clients of ${wanted.length} ${wanted.length === 1 ? "pool" : "pools"} can ask for ${total} connections to the primary at once, and the budget is ${budget.connections}. Then transactions wait their turn, and new sessions wait for others to end. ${MORE}`,
+    `The clients of ${wanted.length} ${wanted.length === 1 ? "pool" : "pools"} can ask for ${total} connections to the primary at once, but the poolers may use only ${budget.connections}. Then transactions wait their turn, and new sessions wait for others to end. ${MORE}`,
   ];
 }
 
@@ -46,8 +46,8 @@ export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "pooler-budget-used",
-      text: `${waiting} ${waiting === 1 ? "client waits" : "clients wait"} for the poolers' budget. On the primary they use ${used} of its ${connections} connections${direct}. Transactions take turns, and a new session waits up to two minutes for another to end.`,
-      hint: `'guacamole pooler show' has the pools. ${MORE}`,
+      text: `${waiting} ${waiting === 1 ? "client is waiting" : "clients are waiting"} for a server connection. The poolers use ${used} of the ${connections} connections that they may open to the primary${direct}. Transactions take turns, and a new session waits up to two minutes for another to end.`,
+      hint: `'guacamole pooler show' lists the pools. ${MORE}`,
     },
   ];
 }

@@ -11,7 +11,7 @@ import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { Warning } from "../status/warning.ts";
 
 const CONFIRM =
-  "Have the application's writes of that time checked, then run 'guacamole confirm lost-commits'.";
+  "Check the application's writes of that period for missing commits, then run 'guacamole confirm lost-commits'.";
 const ALL_TO_SESSIONS = "'guacamole pooler set --mode session'";
 
 /** Lost commits stay lost, so each stays until somebody confirms it. */
@@ -24,7 +24,7 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
       code: "commits-lost",
       about: role ?? "",
       reporters: [],
-      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and PHP and Perl report that as a commit. ${now}`,
+      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and the drivers of PHP and Perl report that as a successful commit. ${now}`,
       hint: `${remedy}${CONFIRM}`,
     };
   });
@@ -34,10 +34,10 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
 function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
   const { spec, members } = snapshot.state;
   const orCure = (command: string) =>
-    `${command} ends it, and so does a setting of the driver: ${DRIVERS_CURES} `;
+    `${command} prevents this, and so does a driver setting: ${DRIVERS_CURES} `;
   if (role === null)
     return {
-      now: "PostgreSQL could not say whose connection that was, so the role is not known, and none was moved.",
+      now: "The connection could not be identified, so the role is not known, and no role was moved to session pooling.",
       remedy: `Look for that statement in PostgreSQL's log. If the client uses a pooler, ${orCure(ALL_TO_SESSIONS)}`,
     };
   if (modeOf(byLoginOf(spec), role) === "session") {
@@ -50,16 +50,16 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
       behind.length === 0
         ? "which ends such failures"
         : `but they can go on through ${behind.map(({ name }) => name).join(", ")}, whose pooler has not confirmed that`;
-    const choice = isMoved === true ? "Put that mode into your own file of the spec, if you apply one. " : "";
+    const choice = isMoved === true ? "If you apply a spec file, add that pool mode to it. " : "";
     return { now: `${how} session pooling, ${rest}.`, remedy: choice };
   }
   const hindrance = hindranceOf(spec, role);
-  const tooMany = `its ${excess?.clients} clients do not fit the ${excess?.room} connections that the poolers' budget has left`;
+  const tooMany = `its ${excess?.clients} clients do not fit the ${excess?.room} server connections that the poolers have left`;
   const unmoved =
-    isMoved === true ? "its mode was taken out of the spec" : "the log shows no write to a local table";
+    isMoved === true ? "its pool mode was removed from the spec" : "the log shows no write to a local table";
   const why = {
     "mode-chosen": "transaction pooling was chosen for it",
-    "name-unwritable": "PgBouncer has no mode for a single role of such a name",
+    "name-unwritable": "PgBouncer cannot set a pool mode for a role with such a name",
     none: excess === undefined ? unmoved : tooMany,
   }[hindrance ?? "none"];
   const command =
@@ -69,7 +69,7 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
   const room =
     hindrance === null && excess !== undefined ? "With fewer clients or a higher max_connections, " : "";
   return {
-    now: `This can go on: the role is not moved to session pooling, because ${why}.`,
+    now: `This can happen again: the role is not moved to session pooling, because ${why}.`,
     remedy: `${room}${orCure(command)}`,
   };
 }
@@ -79,7 +79,7 @@ export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["a
   const { state } = snapshot;
   if (state.reign === null || !poolsTransactions(snapshot)) return [];
   const text =
-    "With transaction pooling a failed DEALLOCATE loses commits of PHP and Perl, and guacamole may not notice it";
+    "With transaction pooling a failed DEALLOCATE can lose commits of PHP and Perl clients, and guacamole may not notice it";
   if (state.featureLevel < CHOICE_FEATURE_LEVEL)
     return [
       { text: `${text} until the upgrade is finished.`, hint: "'guacamole upgrade' says what is missing." },

@@ -36,7 +36,7 @@ export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
     const { pooler, supervisor } = statusOf(snapshot, id) ?? {};
     if (pooler?.spec === undefined || pooler.spec.roles !== undefined || supervisor?.whyKept === undefined)
       return [];
-    return `The supervisor of ${name} is of release ${supervisor.release}, so all roles have the cluster's mode there until it is replaced: ${supervisor.whyKept}.`;
+    return `The supervisor of ${name} is of release ${supervisor.release}, so all roles have the cluster's pool mode there until it is replaced: ${supervisor.whyKept}.`;
   });
 }
 
@@ -47,8 +47,8 @@ export function describeUnchosenMode(state: ClusterState): Warning[] {
     {
       code: "pooler-mode-unchosen",
       reporters: [],
-      text: `Nobody has chosen the poolers' mode, so they pool by transaction. ${TRANSACTION_POOLING_BREAKS}`,
-      hint: `'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications fit, choose --mode transaction, for all or with --role for one.${resets(state) ? "" : ` ${RESET_IS_OFF}`}`,
+      text: `No pool mode has been chosen, so the poolers use transaction pooling. ${TRANSACTION_POOLING_BREAKS}`,
+      hint: `'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications support transaction pooling, choose --mode transaction, for all roles or with --role for one.${resets(state) ? "" : ` ${RESET_IS_OFF}`}`,
     },
   ];
 }

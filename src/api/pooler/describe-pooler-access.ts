@@ -23,26 +23,26 @@ export function describeTurnedAway(snapshot: ClusterSnapshot): Warning[] {
 function wordsOf(role: string, why: string): { readonly text: string; readonly hint: string } {
   if (why === PASSWORD_CHANGED)
     return {
-      text: `Poolers have disconnected idle clients of ${role}, because its password was set anew.`,
-      hint: `They have to log in again. 'guacamole role rotate ${shellWord(role)}' changes a password without that.`,
+      text: `Poolers have disconnected idle clients of ${role}, because its password was changed.`,
+      hint: `They have to log in again. 'guacamole role rotate ${shellWord(role)}' changes a password without disconnecting clients.`,
     };
   const { because, wayOut } = groundOf(why);
   return {
     text: `Poolers refuse logins of ${role}, because ${because}.`,
-    hint: `If ${role} is to connect, ${wayOut(shellWord(role))}.`,
+    hint: `To let ${role} connect, ${wayOut(shellWord(role))}.`,
   };
 }
 
 const UNVERIFIED: Readonly<Record<Unverified, readonly [lack: string, remedy: string]>> = {
   "not-said": [
-    "it is not known yet which CA has signed",
+    "it is not known yet which CA signed the server certificate",
     "Start those members, and finish an upgrade with 'guacamole upgrade finish'.",
   ],
   "no-root": [
-    "no valid chain for servers leads to a root CA that the host has",
+    "the server certificate has no valid chain to a root CA on that host",
     "Append the intermediate CAs and the root CA to certificate-file.",
   ],
-  expires: ["a certificate or one of its CAs has expired, or does within an hour", "Renew it."],
+  expires: ["a certificate or one of its CAs has expired, or expires within an hour", "Renew it."],
   "not-named": [
     "the certificate does not name the host of postgres.advertise",
     "Get a certificate with that name or address, or advertise a name that it has.",
@@ -57,7 +57,9 @@ export function describeUnverifiedServers({ state, nowWallMs }: ClusterSnapshot)
     ([why, all]) => `on ${all.map(({ member }) => member).join(", ")} ${UNVERIFIED[why][0]}`,
   );
   const how =
-    verifies === "ca" ? "verify the servers' CA, but not their names" : "encrypt, but verify no server";
+    verifies === "ca"
+      ? "verify the CA of PostgreSQL's certificates, but not the host names"
+      : "use TLS, but do not verify PostgreSQL's certificates";
   const hint = kinds.map(([why]) => UNVERIFIED[why][1]).join(" ");
   return [{ code: "pooler-servers-unverified", text: `Poolers ${how}: ${lacks.join("; ")}.`, hint }];
 }

@@ -16,14 +16,14 @@ export function describePoolerRules(state: ClusterState): Warning[] {
   if (refusedHosts.length > 0)
     warnings.push({
       code: "pooler-host-refused",
-      text: `PostgreSQL sees a pooler's host in place of its clients, and the rules do not admit that of ${namesOf(refusedHosts)}. Logins through it fail.`,
+      text: `Logins through the pooler on ${namesOf(refusedHosts)} fail: PostgreSQL sees the pooler's address instead of the client's, and no pg_hba.conf rule allows that address.`,
       hint: `Run ${adviceFor(state, refusedHosts)}. That admits only clients with both a password and a trusted certificate, which a pooler has.`,
     });
   if (unenforced.length > 0)
     warnings.push({
       code: "pooler-rule-unenforced",
-      text: `Poolers are stricter than the rules for connections. ${named.join(" ")}${more}`,
-      hint: `'guacamole hba show' has each rule. ${leftOver(state, unenforced) ?? "Let"} those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and scram-sha-256.`,
+      text: `Poolers are stricter than the pg_hba.conf rules. ${named.join(" ")}${more}`,
+      hint: `'guacamole hba show' lists the rules. ${leftOver(state, unenforced) ?? "Let"} those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and scram-sha-256.`,
     });
   return warnings;
 }
@@ -46,7 +46,7 @@ export function poolerRuleWarnings(state: ClusterState): HbaDocument["warnings"]
   const [first] = refusedHosts;
   const notices = unenforced.map((notice) => ({ ...notice, code: "pooler-rule-unenforced" }));
   if (first === undefined) return notices;
-  const message = `PostgreSQL refuses these clients if they come through the pooler of ${namesOf(refusedHosts)}, because it sees that host. Run ${adviceFor(state, refusedHosts)}`;
+  const message = `PostgreSQL refuses these clients if they come through the pooler on ${namesOf(refusedHosts)}, because it sees the pooler's address instead of theirs. Run ${adviceFor(state, refusedHosts)}`;
   return [{ rule: first.admitting, code: "pooler-host-refused", message }, ...notices];
 }
 

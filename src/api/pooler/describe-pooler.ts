@@ -88,7 +88,7 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
       return {
         code: "pooler-failing",
         member: name,
-        text: `The pooler of ${name} is ${state}: ${problem}.`,
+        text: `The pooler on ${name} is ${state}: ${problem}.`,
         hint: POOLERS_WAIT,
       };
     const isWaiting = state === "starting" && (reign?.lineage == null || featureLevel < POOLER_FEATURE_LEVEL);
@@ -102,7 +102,7 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
       return {
         code: "pooler-failing",
         member: name,
-        text: `The pooler of ${name} has closed its port, so that clients try the next host: ${problem}.`,
+        text: `The pooler on ${name} has closed its port, so that clients try the next host: ${problem}.`,
         hint: `Check ${check}. The pooler reopens its port automatically.`,
       };
     const isBroken = state === "down" || state === "failing";
@@ -111,8 +111,8 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
     return {
       code: "pooler-failing",
       member: name,
-      text: `The pooler of ${name} ${how}: ${problem ?? "it does not say why"}.`,
-      hint: `It is tried again by itself. On ${name}, 'guacamole doctor' checks the program and the port, and ${logPathOf(snapshot, id, "pooler.log")} is PgBouncer's log.`,
+      text: `The pooler on ${name} ${how}: ${problem ?? "no cause was reported"}.`,
+      hint: `guacamole retries automatically. On ${name}, 'guacamole doctor' checks PgBouncer and its port. PgBouncer's log is ${logPathOf(snapshot, id, "pooler.log")}.`,
     };
   });
 }

@@ -56,6 +56,6 @@ async function show({
   if (refusal !== found.after.refusal) return { ...known, state: "pending", detail: null };
   if (refusal === null) return { ...known, state: "comes", detail: null };
   const { because, wayOut } = groundOf(refusal);
-  const detail = `Poolers refuse ${name}, because ${because}. If it is to connect, ${wayOut(shellWord(name))}.`;
+  const detail = `Poolers refuse ${name}, because ${because}. To let it connect, ${wayOut(shellWord(name))}.`;
   return { ...known, state: "refused", refusal, detail };
 }

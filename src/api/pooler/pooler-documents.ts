@@ -101,7 +101,7 @@ export const MemberPoolerSchema = t.Object(
     clients: orNull(t.Integer({ description: "Connected clients" })),
     waiting: orNull(t.Integer({ description: "Clients that wait for a server connection" })),
   },
-  { title: "MemberPooler", description: "The host's PgBouncer. Absent: it has none, or was never heard" },
+  { title: "MemberPooler", description: "The host's PgBouncer. Absent: it has none, or has never reported" },
 );
 export type MemberPoolerDocument = Static<typeof MemberPoolerSchema>;
 

@@ -147,5 +147,5 @@ function whyWithoutMode(role: string): string | null {
   if (role === "pgbouncer") return "PgBouncer's console has this name, so the role has the cluster's mode";
   return new RegExp(WRITABLE_NAME).test(role)
     ? null
-    : "PgBouncer takes a mode only for names of letters, digits and _.- so give the cluster the mode that this role needs, and the other roles their own";
+    : "PgBouncer can set a pool mode only for role names of letters, digits, '_', '.' and '-'. Set the mode that this role needs for the cluster, and give the other roles their own";
 }

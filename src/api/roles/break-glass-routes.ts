@@ -64,7 +64,7 @@ export const breakGlassRoutes = [
     group: "break-glass",
     summary: "Revoke the access now",
     description:
-      "Each member ends it as soon as it knows; a member that is cut off, when the time expires at the latest.",
+      "Each member ends it as soon as it learns of this. An isolated member ends it when the access expires, at the latest.",
     params: GRANT_PARAM,
     answers: { 200: BreakGlassSchema },
     repeatAs: ({ params }) => `end-break-glass ${params.id}`,
@@ -181,7 +181,7 @@ function onMember(
 ): Omit<BreakGlassDocument["members"][number], "name"> {
   const status = statusOf(snapshot, id);
   if (status === null || isUnreachable(snapshot, id))
-    return { state: "unknown", remainingSeconds: null, problem: "the member does not answer" };
+    return { state: "unknown", remainingSeconds: null, problem: "the member is not responding" };
   const problem = status.breakGlass?.problem ?? null;
   const held = status.breakGlass?.grants.find((each) => each.id === grant.id);
   if (held === undefined) {

@@ -159,7 +159,7 @@ export const DatabaseRequestSchema = t.Object(databaseFields, {
 export const DatabasesRequestSchema = t.Object(
   {
     databases: t.Record(t.String(), t.Union([DatabaseRequestSchema, t.Null()]), {
-      description: "By name. Null: the database is no longer declared, and stays as it is on the server",
+      description: "By name. Null: the database is no longer managed, and stays as it is on the server",
     }),
   },
   { ...closed, title: "DatabasesRequest", examples: [{ databases: { sales: { owner: "sales" } } }] },

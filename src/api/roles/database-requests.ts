@@ -85,7 +85,7 @@ export function requireDatabase(
     throw invalidSpec(
       "database",
       name,
-      "until the upgrade is finished, a row filter is one line without tabs",
+      "a row filter must be one line without tabs until the guacamole upgrade is finished",
     );
   const guarded = guardedDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
   if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);

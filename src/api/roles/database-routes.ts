@@ -25,32 +25,33 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
   schemas: SCHEMAS,
   texts: {
     list: [
-      "List the declared databases, and whether the primary matches",
-      "Databases that are not declared are not shown, and never changed.",
+      "List the managed databases, and whether the primary matches",
+      "Databases that are not managed are not shown, and never changed.",
     ],
     patchMany: [
-      "Change several declared databases at once",
-      "The fields that are sent replace those before; maps are merged entry by entry. Null stops declaring a database.",
+      "Change several managed databases at once",
+      "The fields that are sent replace those before; maps are merged entry by entry. Null stops managing a database.",
     ],
     putMany: [
-      "Declare exactly these databases",
-      "Databases that are missing from the request are no longer declared, and stay as they are on the server.",
+      "Manage exactly these databases",
+      "Databases that are missing from the request are no longer managed, and stay as they are on the server.",
     ],
-    show: ["Show a declared database, and whether the primary matches"],
+    show: ["Show a managed database, and whether the primary matches"],
     put: [
-      "Declare a database, replacing its declaration",
-      "The database is created if it is missing. What is not declared stays as it is on the server.",
+      "Manage a database, replacing its settings in the spec",
+      "The database is created if it is missing. What is not in the spec stays as it is on the server.",
     ],
     patch: [
-      "Change the declaration of a database",
+      "Change a managed database",
       "The fields that are sent replace those before; maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
     ],
     delete: [
-      "Stop declaring a database, or drop it",
+      "Stop managing a database, or drop it",
       "Without `drop` the database stays as it is on the server. A drop ends only the idle connections of poolers: it waits until nobody else is connected, and its `reason` says so.",
     ],
   },
-  dropText: "Drop the database with everything in it, once nobody is connected: it is declared to be absent",
+  dropText:
+    "Drop the database with everything in it, once nobody is connected: the spec then lists it as absent",
   specsOf: requestedDatabases,
   describe: describeDatabase,
 };

@@ -26,7 +26,7 @@ export async function declare(
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges,
 ): Promise<Prepared> {
-  refuseWhileFollowing(snapshot, "to put that into effect");
+  refuseWhileFollowing(snapshot, "to apply this change");
   requireUniqueNames(snapshot.state, changes);
   await requireSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
@@ -46,7 +46,7 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
       continue;
     throw conflict(
       "name-taken",
-      `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
+      `The slot ${name} already belongs to the database ${owner.database}, and slot names must be unique across databases. Nothing was changed.`,
       `Choose another name, or run 'guacamole slot remove ${name}' first.`,
     );
   }
@@ -90,7 +90,7 @@ export function invalidSpec(kind: "role" | "database", name: string, flaw: strin
   return new ApiProblem({
     status: 422,
     code: "invalid-request",
-    detail: `The ${kind} '${name.slice(0, 80)}' cannot be declared: ${flaw}. Nothing was changed.`,
+    detail: `The ${kind} '${name.slice(0, 80)}' is refused: ${flaw}. Nothing was changed.`,
     errors: [{ field: name.slice(0, 80), message: flaw }],
   });
 }

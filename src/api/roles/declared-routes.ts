@@ -223,7 +223,7 @@ function requireDeclared<K extends Key, S extends Schemas>(
 export function notDeclared(noun: "role" | "database", name: string, declared: object = {}): ApiProblem {
   return notFound(
     `${noun}-unknown`,
-    `No ${noun} '${name.slice(0, 80)}' is declared.${didYouMean(name, Object.keys(declared))}`,
-    `'guacamole ${noun} list' shows the declared ones; others are left alone.`,
+    `guacamole does not manage a ${noun} named '${name.slice(0, 80)}'.${didYouMean(name, Object.keys(declared))}`,
+    `'guacamole ${noun} list' shows the managed ones.`,
   );
 }

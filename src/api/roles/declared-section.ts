@@ -38,7 +38,7 @@ export const declared = section("declared", {
         drift: t.Optional(
           t.Union([t.Literal("correct"), t.Literal("report")], {
             description:
-              "What happens when SQL changes a declared object. `correct`: reverted; `report`: kept and reported. Absent: `correct`, except that the current value is kept in a cluster that was recovered, was promoted with data loss, or received `report` from a linked site",
+              "What happens when SQL changes a managed object. `correct`: reverted; `report`: kept and reported. Absent: `correct`, except that the current value is kept in a cluster that was recovered, was promoted with data loss, or received `report` from a linked site",
           }),
         ),
         roles: t.Optional(t.Record(t.String(), RoleRequestSchema, { description: "By the role's name" })),

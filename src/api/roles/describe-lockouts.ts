@@ -19,8 +19,8 @@ export function describeLockouts(state: ClusterState, wallMs: number): Warning[]
       code: "rule-misses-login" as const,
       about: role,
       reporters: [],
-      text: `The password of ${role} is rotated, and its new login ${login} is not matched by rule ${numbers.join(", ")}: it is neither admitted nor rejected there.`,
-      hint: `Write ${formatToken(`+${role}`, false)} there, which matches all its logins: 'guacamole hba show', then 'guacamole hba change ${numbers[0]} …'.`,
+      text: `The password of ${role} is rotated, and its new login ${login} is not matched by rule ${numbers.join(", ")}: it is neither allowed nor rejected by that pg_hba.conf rule.`,
+      hint: `Write ${formatToken(`+${role}`, false)} as the rule's user, to match both logins: 'guacamole hba change ${numbers[0]} LINE'. 'guacamole hba show' prints the current line.`,
     };
   });
   const ended = newestCertificates(state.roleCertificates ?? [], wallMs)
@@ -30,7 +30,7 @@ export function describeLockouts(state: ClusterState, wallMs: number): Warning[]
       about: role,
       reporters: [],
       text: `PostgreSQL refuses the newest certificate of the role ${role}: its CA was replaced.`,
-      hint: `'guacamole role certificate issue ${role}' makes a new one. If nothing needs it: 'guacamole role certificate revoke ${role} --all'.`,
+      hint: `'guacamole role certificate issue ${role}' issues a new one. If no client uses it: 'guacamole role certificate revoke ${role} --all'.`,
     }));
   return [...missed, ...ended];
 }

@@ -9,7 +9,7 @@ export const nameRoutes = [
   read("GET /v1/access/names", {
     scope: "viewer",
     group: "roles",
-    summary: "List the names of the primary's roles and databases, declared or not",
+    summary: "List the names of the primary's roles and databases, managed or not",
     description:
       "The kinds are `role`, `database` and `available extension`, and with an existing `database` also its `schema` and `extension`. `names` is null if the primary does not say.",
     query: { database: t.Optional(t.String({ maxLength: 200, description: "Also look into this one" })) },

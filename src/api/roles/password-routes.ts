@@ -55,8 +55,7 @@ export const passwordRoutes = [
   specChange("PUT /v1/access/roles/:name/password", {
     scope: "access",
     group: "roles",
-    summary:
-      "Declare a role's password by its verifier, and keep the present one if the password is the same",
+    summary: "Set a role's password by its verifier, and keep the present one if the password is the same",
     description:
       "Another verifier disconnects the role's pooled clients, also if it is of the same password. The other routes keep the present one if they are sent the password itself.",
     params: ROLE_PARAM,

@@ -45,7 +45,7 @@ export const roleCertificateRoutes = [
     group: "roles",
     summary: "Issue a client certificate for a PostgreSQL role",
     description:
-      "The request contains a PKCS #10 certificate request, of which only the public key is used; the private key stays with the client. PostgreSQL accepts the certificate if a rule has the method `cert` or `clientcert=verify-full`. Roles with the power of a superuser need the scope `admin`.",
+      "The request contains a PKCS #10 certificate request, of which only the public key is used; the private key stays with the client. PostgreSQL accepts the certificate if a rule has the method `cert` or `clientcert=verify-full`. Roles with the rights of a superuser need the scope `admin`.",
     params: ROLE_PARAM,
     body: RoleCertificateRequestSchema,
     answers: { 201: RoleCertificateSchema },
@@ -168,15 +168,15 @@ async function requireMayIssue(
   requireRole(caller, name, role);
   if (role.isTrusted === true) {
     throw lacksScope(
-      `The role ${name.slice(0, 80)} was declared with the scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,
-      "Use a token of scope 'admin', or declare the role again with yours: 'guacamole role set NAME'.",
+      `The role ${name.slice(0, 80)} was last set with a token of scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,
+      "Use a token of scope 'admin', or set the role again with your token: 'guacamole role set NAME'.",
     );
   }
   const { state, reason } = statesIn(await askReport(ports, snapshot))({ kind: "role", name }, role.since);
   if (state === "in-force") return;
   throw conflict(
     "role-not-in-force",
-    `${name.slice(0, 80)} is ${state}${reason === null ? "" : `: ${reason}`} Until it exists on the server, its power is unknown. Nothing was issued.`,
+    `The role ${name.slice(0, 80)} is not confirmed as applied on the primary, so its privileges are unknown.${reason === null ? "" : ` ${reason}`} Nothing was issued.`,
     "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
   );
 }
@@ -196,15 +196,15 @@ function notices(name: string, authority: string, { spec, authorityChange }: Clu
     ...(authorityChange == null || authority !== leavingAuthority(authorityChange)
       ? []
       : [
-          "The cluster's certificate authority is being replaced, and this certificate ends with the old one: issue it again when every member trusts the new one.",
+          "The cluster's certificate authority is being replaced, and this certificate stops working when the old CA is removed. Issue it again when every member trusts the new CA.",
         ]),
     ...(isAsked
       ? []
       : [
-          `No rule for connections accepts this certificate. Add one: 'guacamole hba add hostssl all ${name} all cert --before 1'.`,
+          `No pg_hba.conf rule accepts this certificate. Add one: 'guacamole hba add hostssl all ${name} all cert --before 1'.`,
         ]),
     ...(role?.login === false
-      ? [`${name} cannot log in: 'guacamole role set ${name} --login' changes that.`]
+      ? [`${name} has NOLOGIN, so it cannot log in. Run 'guacamole role set ${name} --login'.`]
       : []),
     ...(role?.logins === undefined
       ? []

@@ -65,7 +65,7 @@ const roleFields = {
       {
         ...closed,
         description:
-          "Set by the first password rotation: the role has two logins, which alternate. If a complete declaration leaves this out, rotation ends and the logins stay on the server",
+          "Set by the first password rotation: the role has two logins, which alternate. If a request that replaces the role leaves this out, rotation ends and the logins stay on the server",
       },
     ),
   ),
@@ -103,12 +103,12 @@ export const RolesRequestSchema = t.Object(
   {
     drift: t.Optional(
       t.Union([t.Literal("correct"), t.Literal("report")], {
-        description: "What happens to manual changes of declared roles and databases",
+        description: "What happens to manual changes of managed roles and databases",
       }),
     ),
     roles: t.Optional(
       t.Record(t.String(), t.Union([RoleRequestSchema, t.Null()]), {
-        description: "By name. Null: the role is no longer declared, and stays as it is on the server",
+        description: "By name. Null: the role is no longer managed, and stays as it is on the server",
       }),
     ),
   },
@@ -192,7 +192,7 @@ export const RotationRequestSchema = t.Object(
       t.Integer({
         minimum: 0,
         maximum: OVERLAP_SECONDS_MAX,
-        description: `How long the previous password keeps working. 0: it ends at once. Absent: as declared, or ${OVERLAP_SECONDS_DEFAULT}`,
+        description: `How long the previous password keeps working. 0: it ends at once. Absent: as in the spec, or ${OVERLAP_SECONDS_DEFAULT}`,
       }),
     ),
     replacesNewest: t.Optional(

@@ -151,7 +151,7 @@ async function asVerifier<P extends string | null>(
       "this is an MD5 hash, from which no SCRAM verifier can be computed: send the password, or a verifier (SCRAM-SHA-256$…)",
     );
   if (password.includes("\u0000"))
-    throw invalidSpec("role", name, "no client can send a password with a NUL in it");
+    throw invalidSpec("role", name, "the password contains a NUL character, which no client can send");
   return scramVerifier(password, ports.newSalt(SCRAM_SALT_BYTES), iterations);
 }
 

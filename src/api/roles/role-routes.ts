@@ -26,28 +26,28 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
   schemas: SCHEMAS,
   texts: {
     list: [
-      "List the declared roles, and whether the primary matches",
-      "Roles that are not declared are not shown, and never changed. Passwords are never shown, only whether there is one.",
+      "List the managed roles, and whether the primary matches",
+      "Roles that are not managed are not shown, and never changed. Passwords are never shown, only whether there is one.",
     ],
     patchMany: [
-      "Change several declared roles at once",
-      "The fields that are sent replace those before; maps are merged entry by entry. Null stops declaring a role.",
+      "Change several managed roles at once",
+      "The fields that are sent replace those before; maps are merged entry by entry. Null stops managing a role.",
     ],
     putMany: [
-      "Declare exactly these roles",
-      "Roles that are missing from the request are no longer declared, and stay as they are on the server.",
+      "Manage exactly these roles",
+      "Roles that are missing from the request are no longer managed, and stay as they are on the server.",
     ],
-    show: ["Show a declared role, and whether the primary matches"],
+    show: ["Show a managed role, and whether the primary matches"],
     put: [
-      "Declare a role, replacing its declaration",
-      "The role is created if it is missing. Attributes that are not declared stay as they are on the server, the password too.",
+      "Manage a role, replacing its settings in the spec",
+      "The role is created if it is missing. Attributes that are not in the spec stay as they are on the server, the password too.",
     ],
     patch: [
-      "Change the declaration of a role",
-      "The fields that are sent replace those before; maps are merged entry by entry. Attributes that make a role as powerful as a superuser need the scope `admin`.",
+      "Change a managed role",
+      "The fields that are sent replace those before; maps are merged entry by entry. Attributes that give a role the rights of a superuser need the scope `admin`.",
     ],
     delete: [
-      "Stop declaring a role, or drop it",
+      "Stop managing a role, or drop it",
       "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
     ],
   },

@@ -35,7 +35,7 @@ export const rotationRoutes = [
   specChange("POST /v1/access/roles/:name/rotation", {
     scope: "access",
     group: "roles",
-    summary: "Rotate a declared role's password while the old one keeps working",
+    summary: "Rotate a managed role's password while the old one keeps working",
     description:
       "Two logins alternate: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
     params: ROLE_PARAM,
@@ -137,9 +137,7 @@ function trusted(caller: Caller, role: RoleFields): RoleFields {
 /** A rule that names only the role does not match its logins. */
 function notices(role: string, login: string, rules: readonly HbaRule[]): string[] {
   return rulesMissing(role, login, rules).length > 0
-    ? [
-        `Rules for connections that name ${role} do not match the login ${login}: write +${role} in them instead.`,
-      ]
+    ? [`pg_hba.conf rules that name ${role} do not match the login ${login}: write +${role} in them instead.`]
     : [];
 }
 
@@ -155,7 +153,7 @@ function overlapGoesOn(name: string, { logins }: RoleFields): ApiProblem {
   const before = logins === undefined ? name : loginName(name, logins.previous.login);
   return conflict(
     "overlap-goes-on",
-    `The previous password still works until ${logins?.previous.until}, and a third one would need its login, ${before.slice(0, 80)}. Nothing was changed.`,
+    `The previous password still works until ${logins?.previous.until}, and another rotation would reuse its login, ${before.slice(0, 80)}. Nothing was changed.`,
     "'guacamole role overlap ROLE --end' ends it now. If the newest password was lost, 'guacamole role rotate ROLE --again' replaces it.",
   );
 }

@@ -19,7 +19,7 @@ export function readFromFiles({ state, caller: { scopes } }: SpecCall, sent = ""
   const change = newFromFiles(state, names);
   const notice =
     change.fromFiles === undefined
-      ? `Not masked, because the upgrade is not finished: ${names.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
-      : `Settings from files are secrets, and stay masked. New among them: ${names.join(", ")}.`;
+      ? `These values from files are not masked, because the guacamole upgrade is not finished: ${names.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
+      : `Values that are read from files count as secrets, and are masked from now on: ${names.join(", ")}.`;
   return { change, all, notices: [notice] };
 }

@@ -96,8 +96,8 @@ async function originOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<Dat
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
-    detail: `No PostgreSQL says which locale and encoding the data has (${silences.join("; ")}).`,
-    hint: "Try again when one runs. 'guacamole spec export' without --full needs none.",
+    detail: `No PostgreSQL could report the locale and encoding of the data (${silences.join("; ")}).`,
+    hint: "Try again when one is running, or run 'guacamole spec export' without --full.",
     headers: { "retry-after": "1" },
   });
 }

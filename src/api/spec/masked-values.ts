@@ -27,7 +27,7 @@ export function maskOfNothing(field: string): ApiProblem {
   return new ApiProblem({
     status: 422,
     code: "invalid-request",
-    detail: `${field}: the secret is masked, and the cluster has none here that it could keep. Nothing was changed.`,
+    detail: `${field}: the secret is masked, and the cluster has no current value to keep. Nothing was changed.`,
     hint: "Write the secret itself, or remove the value.",
     errors: [{ field, message: "*** stands for the current value, and there is none" }],
   });

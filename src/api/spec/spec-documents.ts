@@ -9,7 +9,7 @@ const SpecChangeSchema = t.Object({
   after: t.Unknown({ description: "Null: it no longer exists. In a list: the added elements" }),
   absence: t.Optional(
     t.Union([t.Literal("removed"), t.Literal("undeclared")], {
-      description: "Why `after` is null, in `declared`: it is declared as null, or is no longer declared",
+      description: "Why `after` is null, in `declared`: the spec sets it to null, or no longer manages it",
     }),
   ),
 });

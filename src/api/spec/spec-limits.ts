@@ -28,7 +28,7 @@ export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
     refusal: {
       status: 403,
       code: "scope-insufficient",
-      hint: `Only roles, databases and rules make a spec that much larger than the present one. They need a token of scope 'access'; this one has ${scopesText(caller)}.`,
+      hint: `A spec can grow that much only through roles, databases or pg_hba.conf rules. Changing them needs a token of scope 'access'; this one has ${scopesText(caller)}.`,
     },
   };
 }

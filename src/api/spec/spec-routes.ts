@@ -142,7 +142,7 @@ export const specRoutes = [
     scope: "viewer",
     group: "spec",
     summary: "Show one version of the spec",
-    params: { generation: generationOf("The generation of a stored version") },
+    params: { generation: generationOf("The number of a stored version") },
     query: EXPORT,
     answers: { 200: SpecAtSchema },
     show({ state, caller, query, params: { generation } }) {
@@ -155,7 +155,7 @@ export const specRoutes = [
     group: "spec",
     summary: "Compare two versions of the spec",
     query: {
-      from: generationOf("The generation of a stored version"),
+      from: generationOf("The number of a stored version"),
       to: t.Optional(generationOf("The other version. Absent: the present one")),
     },
     answers: { 200: SpecDiffSchema },
@@ -187,7 +187,7 @@ export const specRoutes = [
     group: "spec",
     summary: "Roll back to an earlier version",
     description:
-      "As a new version, with the checks of every change. Roles that were declared since then are no longer declared, and stay on the server.",
+      "As a new version, with the checks of every change. Roles that were added since then are no longer managed, and stay on the server.",
     params: { generation: generationOf("The version to restore") },
     answers: { 200: SpecHistorySchema },
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
@@ -197,7 +197,7 @@ export const specRoutes = [
       const { target, notices: ofDrops } = withoutPastDrops(earlier, call.state.spec);
       // Settings of an earlier version were accepted then, so unknown names are no typing errors.
       const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
-      return { change, reason: `back to generation ${generation}`, result: [...ofDrops, ...notices] };
+      return { change, reason: `rollback to spec version ${generation}`, result: [...ofDrops, ...notices] };
     },
     show: ({ state, caller }, notices) => ({
       generation: state.generation,
@@ -217,7 +217,7 @@ function requireChain(state: ClusterState): readonly SpecVersion[] {
   throw new ApiProblem({
     status: 500,
     code: "internal-error",
-    detail: "The stored versions do not match their checksums, or the present settings.",
+    detail: "The stored spec versions do not match their checksums or the current settings.",
   });
 }
 
@@ -248,15 +248,15 @@ function requireVersion(state: ClusterState, generation: number): ClusterSpec {
     throw new ApiProblem({
       status: 500,
       code: "internal-error",
-      detail: `The versions between generation ${state.generation} and ${generation} do not match their checksums.`,
+      detail: `The spec versions between ${state.generation} and ${generation} do not match their checksums.`,
     });
   }
   const kept = (state.specHistory ?? []).map((version) => version.generation);
   throw notFound(
     "not-found",
-    `Generation ${generation} is not stored.`,
+    `Spec version ${generation} is not stored.`,
     kept.length === 0
       ? "No version is stored yet, because the settings have not changed."
-      : `The stored ones are ${kept[0]} to ${kept.at(-1)}: see 'guacamole spec history'.`,
+      : `The stored versions are ${kept[0]} to ${kept.at(-1)}: see 'guacamole spec history'.`,
   );
 }

@@ -70,7 +70,8 @@ export function moveCommand(ports: CliPorts, list: ItemList) {
     )
     .action(async (item, options) => {
       const place = placeIn(options);
-      if (isEmpty(place)) throw new CliError(EXIT.usage, "add --before, --after or --at");
+      if (isEmpty(place))
+        throw new CliError(EXIT.usage, "give the new position with --before, --after or --at");
       const client = await openClient(ports, options);
       await showChanged(ports, client, await list.move(client, item, options, place), options);
     });

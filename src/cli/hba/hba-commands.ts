@@ -97,7 +97,7 @@ async function rulesIn(options: {
   const { file, none = false } = options;
   if (none && file !== undefined) throw new CliError(EXIT.usage, "--none and --file cannot be combined");
   if (none) return { rules: [] };
-  if (file === undefined) throw new CliError(EXIT.usage, "--file is needed: a pg_hba.conf");
+  if (file === undefined) throw new CliError(EXIT.usage, "name a pg_hba.conf file with --file");
   const text = await readText(file);
   const parsed = parseHba(text);
   if (!parsed.ok || parsed.value.length > 0) return { text };

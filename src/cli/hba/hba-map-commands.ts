@@ -94,6 +94,7 @@ function entryIn(words: readonly string[]): IdentMap {
   const parsed = parseIdent(words.join(" "));
   if (!parsed.ok) throw new CliError(EXIT.usage, parsed.error.map(({ message }) => message).join("; "));
   const [entry] = parsed.value;
-  if (entry === undefined || parsed.value.length > 1) throw new CliError(EXIT.usage, "must be one entry");
+  if (entry === undefined || parsed.value.length > 1)
+    throw new CliError(EXIT.usage, "give exactly one line of pg_ident.conf");
   return entry;
 }

@@ -106,7 +106,8 @@ function ruleIn(words: readonly string[]): HbaRule {
   const parsed = parseHba(words.join(" "));
   if (!parsed.ok) throw new CliError(EXIT.usage, parsed.error.map(({ message }) => message).join("; "));
   const [rule] = parsed.value;
-  if (rule === undefined || parsed.value.length > 1) throw new CliError(EXIT.usage, "must be one rule");
+  if (rule === undefined || parsed.value.length > 1)
+    throw new CliError(EXIT.usage, "give exactly one line of pg_hba.conf");
   return rule;
 }
 

@@ -52,21 +52,21 @@ async function awaitInForce(ports: CliPorts, client: Client, agreed: HbaDocument
 export function renderHba(hba: HbaDocument): string {
   const { generation, isDefault, ownRules, rules, identMaps, warnings, members, tried } = hba;
   const parts = [
-    "Guacamole's own, first:",
+    "guacamole's own rules come first:",
     renderRules(ownRules),
-    isDefault ? "Then the default rules:" : `Then (generation ${generation} of all settings):`,
+    isDefault ? "Then the default rules:" : `Then your rules (spec version ${generation}):`,
     rules.length === 0 ? "no rules: no application can connect\n" : renderRules(rules),
-    ...(identMaps.length === 0 ? [] : ["Maps, for rules with the option map:", renderMaps(identMaps)]),
+    ...(identMaps.length === 0 ? [] : ["User name maps (pg_ident.conf):", renderMaps(identMaps)]),
     ...(warnings.length === 0
       ? []
       : [`${warnings.map(({ rule, message }) => `rule ${rule}: ${withoutControls(message)}`).join("\n")}\n`]),
     renderTable(
       ["member", "rules", ""],
-      members.map(({ name, state, problem }) => [name, state, problem ?? ""]),
+      members.map(({ name, state, problem }) => [name, state.replace("in-force", "applied"), problem ?? ""]),
     ),
     ...tried
       .filter(({ isGood }) => !isGood)
-      .map(({ member, detail }) => `${member} has not checked them: ${withoutControls(detail)}\n`),
+      .map(({ member, detail }) => `${member} has not checked the rules: ${withoutControls(detail)}\n`),
   ];
   return parts.join("\n");
 }

@@ -111,7 +111,7 @@ async function warnOfRoles(
 ): Promise<void> {
   if (rolesToRenew.length === 0) return;
   const roles = withoutControls(rolesToRenew.join(", "));
-  const loss = `The certificates of these roles END with the old CA: ${roles}. Issued again while the replacement is held, they go on working.`;
+  const loss = `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
   await warnFirst(ports, options, "", loss);
 }
 
@@ -138,7 +138,7 @@ function cancelCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { rolesToRenewIfCancelled: roles = [] } = await client.get(PATH);
-      const loss = `The newest certificates of these roles END with the new CA: ${withoutControls(roles.join(", "))}. Issue them again afterwards, or go back to their former ones first.`;
+      const loss = `The newest certificates of these roles STOP WORKING when the new CA is removed: ${withoutControls(roles.join(", "))}. Issue them again afterwards, or switch the clients back to their previous certificates first.`;
       if (roles.length > 0) await warnFirst(ports, options, "", loss);
       printResult(ports, options.output, await client.post(`${PATH}/cancel`), renderAuthority);
     });

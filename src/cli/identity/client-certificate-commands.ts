@@ -85,8 +85,8 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
   if (wanted === null) return "No client certificates are accepted.\n";
   const where =
     port === null
-      ? `${answeredBy} accepts none: [api] certificate-listen is missing in its guacamole.toml`
-      : `${answeredBy} accepts them on port ${port}${problem === null ? "" : `, or should: it ${problem}`}`;
+      ? `${answeredBy} accepts no client certificates: [api] certificate-listen is missing in its guacamole.toml`
+      : `${answeredBy} is set to accept client certificates on port ${port}${problem === null ? "" : `, but it ${problem}`}`;
   const lines = renderLines([
     where,
     ...authorities.map(({ subject, expiresAt }) => `authority: ${subject}, until ${expiresAt}`),
@@ -94,7 +94,7 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
   ]);
   const rules =
     wanted.scopes.length === 0
-      ? "no rule gives a scope\n"
+      ? "no rule grants a scope, so no certificate has access\n"
       : renderTable(
           ["attribute", "value", "scope"],
           wanted.scopes.map(({ attribute, value, scope }) => [attribute, withoutControls(value), scope]),

@@ -178,7 +178,7 @@ function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
       ]);
       const rules =
         scopes.length === 0
-          ? "  no rule gives a scope\n"
+          ? "  no rule grants a scope, so its tokens have no access\n"
           : renderTable(
               ["claim", "value", "scope"],
               scopes.map(({ claim, value, scope }) => [claim, withoutControls(value), scope]),

@@ -20,9 +20,11 @@ export function renderAuthority({ trusted, change }: AuthorityDocument): string 
 function renderChange(change: NonNullable<AuthorityDocument["change"]>): string {
   const { operation, step, isHeld, isGoingBack, members, endingRoleCertificates } = change;
   const what =
-    step === "trust" ? "every member must trust both" : "every member must get a certificate of the new one";
+    step === "trust"
+      ? "every member must trust both CAs"
+      : "every member must get a certificate of the signing CA";
   const held = isHeld ? "; HELD until 'guacamole certificates resume'" : "";
-  const head = `${isGoingBack ? "cancelled, and going back" : "being replaced"}: ${what}${held} (operation ${operation})`;
+  const head = `${isGoingBack ? "Returning to the old CA after a cancellation" : "Replacing the CA"}: ${what}${held} (operation ${operation})`;
   const rows = members.map(({ member, trusted, issuer, waitsFor }) => [
     member,
     trusted.map((each) => each.slice(0, SHOWN)).join(" "),

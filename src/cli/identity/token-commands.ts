@@ -100,7 +100,7 @@ function idOf(name: string, tokens: readonly TokenDocument[]): string {
 
 function renderTokens(tokens: readonly TokenDocument[]): string {
   return renderTable(
-    ["name", "scope", "id", "made", "by", "expires", "last used"],
+    ["name", "scope", "id", "created", "by", "expires", "last used"],
     tokens.map((token) => [
       token.name ?? "-",
       token.scope,

@@ -11,7 +11,7 @@ export function awaitRemovalCommand(ports: CliPorts) {
   return clientCommand("await-removal")
     .summary("in a terminating pod: wait for the member's removal if the Helm chart was scaled down")
     .description(
-      "For the preStop hook of the Helm chart. If the chart was scaled down and excludes this member, it waits up to 90 s for the leader to remove the member, so that the others keep a quorum. Otherwise it exits immediately. It changes nothing.",
+      "For the preStop hook of the Helm chart. If the chart was scaled down and excludes this member, it waits up to 90 s for the Raft leader to remove the member, so that the others keep a quorum. Otherwise it exits immediately. It changes nothing.",
     )
     .addHelpText("after", "\nExample:\n  guacamole member await-removal")
     .action(async (options) => {
@@ -33,6 +33,11 @@ export function awaitRemovalCommand(ports: CliPorts) {
         );
       if (await waitUntil(ports, REMOVAL_MS_MAX, isMember, (is) => !is))
         throw new CliError(EXIT.failed, `${member} is still a member`, "'guacamole status' says why.");
-      printResult(ports, options.output, pod, () => `${member} has ended, or is no member any more.\n`);
+      printResult(
+        ports,
+        options.output,
+        pod,
+        () => `${member} has stopped, or has been removed from the cluster.\n`,
+      );
     });
 }

@@ -77,7 +77,7 @@ function rollbackCommand(ports: CliPorts) {
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
       const { spec } = await client.get("/v1/spec/history/:generation", { params: { generation } });
-      const { reason = `parameters back to generation ${generation}` } = options;
+      const { reason = `rollback of parameters to spec version ${generation}` } = options;
       const applied = await client.put("/v1/spec", {
         body: { postgres: spec.postgres ?? null },
         reason,
@@ -317,7 +317,7 @@ async function change(
   if (!isShownLater) print(shown);
   else ports.terminal.out(renderLines(shown.notices));
   if (hindrance !== null) {
-    if (restarts && isTable) ports.terminal.err("Nothing is restarted.\n");
+    if (restarts && isTable) ports.terminal.err("Nothing was restarted.\n");
     throw hindrance;
   }
   if (!restarts) return;

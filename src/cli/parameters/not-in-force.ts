@@ -40,7 +40,7 @@ export function notInForce(seen: ParametersDocument, layer: Layer): CliError | n
 }
 
 function sentenceOf(same: readonly Hindrance[]): string {
-  return `${same[0]?.name} is not in force on ${same.map(({ member }) => member).join(", ")}: ${same[0]?.why}`;
+  return `${same[0]?.name} is not in effect on ${same.map(({ member }) => member).join(", ")}: ${same[0]?.why}`;
 }
 
 function hindranceOf(
@@ -56,14 +56,15 @@ function hindranceOf(
     return {
       isLasting: true,
       why: "ALTER SYSTEM overrides it, also after a restart",
-      hint: `Run ALTER SYSTEM RESET ${name} there, and then 'guacamole member reload ${member}'. Or have all such values reverted: 'guacamole config drift correct'.`,
+      hint: `Run ALTER SYSTEM RESET ${name} on ${member}, and then 'guacamole member reload ${member}'. Or have all such values reverted: 'guacamole config drift correct'.`,
     };
   const hint =
-    "It comes into force by itself when that is over. 'guacamole status' shows what members wait for.";
+    "The value takes effect automatically afterwards. 'guacamole status' shows what members wait for.";
   const behind = unapplied.find((each) => each.member === member);
   if (behind !== undefined) return { isLasting: false, why: `it is not applied yet (${behind.why})`, hint };
   if (!isDrifting) return null;
-  if (isAltered) return { isLasting: false, why: "the value of ALTER SYSTEM is not reverted yet", hint };
+  if (isAltered)
+    return { isLasting: false, why: "the value set with ALTER SYSTEM is not reverted yet", hint };
   const rejected = fileErrors.find((each) => each.member === member);
   // Otherwise PostgreSQL has read the value, and shows what it makes of it: a size for `wal_buffers = -1`.
   if (rejected === undefined) return null;

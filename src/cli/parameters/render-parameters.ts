@@ -31,7 +31,7 @@ export function renderParameters(document: ParametersDocument, options: RenderOp
 function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: RenderOptions): string {
   const render = (valueMax: number) =>
     renderTable(
-      ["parameter", "members", "configured", "by", "active", "from", ""],
+      ["parameter", "members", "configured", "for", "active", "source", ""],
       parameters.flatMap((parameter) => rowsOf(parameter, valueMax)),
     );
   const whole = render(Number.POSITIVE_INFINITY);
@@ -89,7 +89,7 @@ function rowsOf({ name, members, overrides }: Parameter, valueMax: number): read
         cut(first.desired ?? "-", valueMax),
         first.desiredFrom ?? "",
         cut(activeOf(name, first), valueMax),
-        first.source ?? "",
+        first.source?.replace("base-file", "postgresql.conf") ?? "",
         [stateOf(first), exceptionsOf(overrides)].filter((part) => part !== "").join("; "),
       ],
     ];
@@ -109,7 +109,7 @@ function stateOf({ pendingRestart, isDrifting }: MemberParameter): string {
 function exceptionsOf({ count }: Parameter["overrides"]): string {
   return count === 0
     ? ""
-    : `${count} ${count === 1 ? "role or database has its" : "roles or databases have their"} own`;
+    : `${count} ${count === 1 ? "role or database has its" : "roles or databases have their"} own value`;
 }
 
 const WHEN: Readonly<Record<Parameter["takesEffect"], string>> = {
@@ -120,7 +120,7 @@ const WHEN: Readonly<Record<Parameter["takesEffect"], string>> = {
 };
 
 function describe({ name, description, allowed, takesEffect, needs, overrides }: Parameter): string {
-  const who = needs === "nobody" ? "guacamole sets it" : `scope ${needs} changes it`;
+  const who = needs === "nobody" ? "managed by guacamole" : `changing it needs the scope ${needs}`;
   const { count, first } = overrides;
   const lines = [
     `${name}: ${description}`,
@@ -154,7 +154,7 @@ function notesOf({
       ({ member, names }) => `${member}: ${names.join(", ")} was changed manually, and repaired`,
     ),
     ...fileErrors.map(({ member, file, line, error }) => `${member}: ${file}:${line}: ${error}`),
-    ...unseen.map(({ member, why }) => `${member}: its PostgreSQL could not be asked (${why})`),
+    ...unseen.map(({ member, why }) => `${member}: its PostgreSQL could not be queried (${why})`),
   ];
   return renderLines(notes);
 }

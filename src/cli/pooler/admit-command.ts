@@ -42,11 +42,11 @@ export function admitCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.unknown,
           `The change is committed, but the primary has not confirmed it yet (${seen.detail ?? seen.state}).`,
-          "It is tried again by itself. A site that follows another has the admissions of that one.",
+          "guacamole retries automatically. A standby cluster uses the admitted roles of its primary site.",
         );
       printResult(ports, options.output, seen, renderRole);
       if (admit && options.wait && seen.state === "refused")
-        throw new CliError(EXIT.failed, "The admission is saved, but the role does not come through.");
+        throw new CliError(EXIT.failed, "The role is admitted, but the poolers still refuse its logins.");
     });
 }
 

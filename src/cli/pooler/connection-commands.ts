@@ -44,7 +44,7 @@ export function disconnectCommand(ports: CliPorts) {
     .description(
       "Disconnects the role's clients from each pooler and terminates its sessions on each server, including those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again, so after a leak change its password first. The command fails if a host does not answer or a session does not end.",
     )
-    .argument("<role>", "the role's name; it need not be declared")
+    .argument("<role>", "the role's name; it need not be managed by guacamole")
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole role disconnect app")
     .action(async (name, options) => {
@@ -66,11 +66,11 @@ export function disconnectCommand(ports: CliPorts) {
       ];
       const rows = places.map(([kind, each]) => [each.member, kind, ...counts(each)]);
       printResult(ports, options.output, answer, () =>
-        renderTable(["member", "on its", "ended", "left"], rows),
+        renderTable(["member", "where", "ended", "left"], rows),
       );
       const troubles = places.flatMap(([kind, each]) =>
         (each.left ?? 0) > 0
-          ? [`the ${kind} of ${each.member} still has ${each.left}`]
+          ? [`the ${kind} on ${each.member} still has ${each.left}`]
           : unanswered(kind, each),
       );
       requireAll(troubles, `${name} may still have connections`);
@@ -90,7 +90,7 @@ function counts({ ended, left }: EndedDocument): string[] {
 }
 
 function unanswered(kind: string, { member, problem }: EndedDocument): string[] {
-  return problem === null ? [] : [`the ${kind} of ${member} has not answered (${problem})`];
+  return problem === null ? [] : [`the ${kind} on ${member} did not respond (${problem})`];
 }
 
 function requireAll(troubles: readonly string[], outcome: string): void {
@@ -98,6 +98,6 @@ function requireAll(troubles: readonly string[], outcome: string): void {
   throw new CliError(
     EXIT.unknown,
     `${outcome}: ${troubles.join("; ")}.`,
-    "It is not tried again by itself. Repeat the command when 'guacamole status' shows those hosts well, and on this release.",
+    "This is not retried automatically. Repeat the command when 'guacamole status' shows that those members are healthy and run this release.",
   );
 }

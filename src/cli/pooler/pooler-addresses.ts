@@ -21,14 +21,17 @@ export function poolerAddresses(
     ...named
       .filter((each) => !working.includes(each))
       .map(
-        ({ name, state }) => `The state of the pooler of ${name} is ${state}: see 'guacamole pooler show'.`,
+        ({ name, state }) => `The pooler on ${name} is in the state '${state}': see 'guacamole pooler show'.`,
       ),
     ...members
       .filter(({ kind, version }) => kind === "data" && version === null)
-      .map(({ name }) => `${name} has not answered. If it has a pooler, this string lacks it.`),
+      .map(
+        ({ name }) =>
+          `${name} is not responding. If it has a pooler, that is missing from this connection string.`,
+      ),
     ...(named.length === 1
       ? [
-          `This string names only the pooler of ${one.name}, which ends with its host. docs/pooler.md shows one address over all.`,
+          `This connection string names only the pooler on ${one.name}, and stops working if that host fails. docs/pooler.md shows how to put one address in front of all poolers.`,
         ]
       : []),
   ];

@@ -37,7 +37,7 @@ type Host = PoolerDocument["hosts"][number];
 const TAKEN_MS_MAX = 15_000;
 
 export const NO_POOLER =
-  "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/guide/connecting.md.";
+  "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/connecting.md.";
 
 /** `guacamole pooler` */
 export function poolerCommand(ports: CliPorts) {
@@ -136,8 +136,8 @@ Examples:
       const late = seen.hosts.filter(isLate).map(({ member }) => member);
       throw new CliError(
         EXIT.unknown,
-        `The change is committed, but the pooler has not taken it on ${late.join(", ")}.`,
-        "It is tried again by itself. 'guacamole pooler show' says what is in the way.",
+        `The change is committed, but the pooler has not applied it on ${late.join(", ")}.`,
+        "guacamole retries automatically. 'guacamole pooler show' shows the cause.",
       );
     });
 }
@@ -145,7 +145,7 @@ Examples:
 function choiceOf(mode: PoolMode | "default", role: string | undefined): ModeChoice {
   if (role !== undefined) return { role, mode: mode === "default" ? null : mode };
   if (mode !== "default") return { mode };
-  throw new CliError(EXIT.usage, "--mode default takes back the mode of one role.", "Name it with --role.");
+  throw new CliError(EXIT.usage, "--mode default removes the pool mode of one role.", "Name it with --role.");
 }
 
 /** Says what the choice does, and on a terminal leaves time to cancel. @returns its part of the request. */
@@ -173,7 +173,7 @@ function stopCommand(ports: CliPorts) {
       const stopped = await ports.stopPooler(config ?? null);
       if (!stopped.ok) throw new CliError(EXIT.refused, stopped.error);
       printResult(ports, output, stopped.value, ({ wasRunning }) =>
-        wasRunning ? "The pooler has ended.\n" : "No pooler was found running on this host.\n",
+        wasRunning ? "The pooler has stopped.\n" : "No pooler was found running on this host.\n",
       );
     });
 }
@@ -207,8 +207,10 @@ function renderPoolers(document: PoolerDocument): string {
   const notes = [
     ...(hosts.length === 0 ? [`No host is known to have a pooler. ${NO_POOLER}`] : []),
     ...hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`)),
-    ...(behind.length === 0 ? [] : [`Not seen to have these settings: ${behind.join(", ")}.`]),
-    ...unheard.map((member) => `${member} has not answered, and may have a pooler too.`),
+    ...(behind.length === 0
+      ? []
+      : [`These poolers have not confirmed the settings yet: ${behind.join(", ")}.`]),
+    ...unheard.map((member) => `${member} is not responding, and may have a pooler too.`),
     ...(lacksReset(settings) ? [RESET_IS_OFF] : []),
     ...notices,
   ];

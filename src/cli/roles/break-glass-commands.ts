@@ -17,7 +17,7 @@ export function breakGlassCommand(ports: CliPorts, finish: (exitCode: number) =>
   return new Command("break-glass")
     .summary("emergency superuser access that expires automatically")
     .description(
-      "Gives a person temporary superuser access to PostgreSQL: with a stated reason, from one address, over TLS. Each request creates its own role. The access expires on every member by that member's own clock, even if the leader or the network is down: its sessions are terminated, its pg_hba.conf rule is removed, and the role is dropped.",
+      "Gives a person temporary superuser access to PostgreSQL: with a stated reason, from one address, over TLS. Each request creates its own role. The access expires on every member by that member's own clock, even if the Raft leader or the network is down: its sessions are terminated, its pg_hba.conf rule is removed, and the role is dropped.",
     )
     .addCommand(requestCommand(ports))
     .addCommand(listCommand(ports))
@@ -135,7 +135,7 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
       if (fault)
         throw new CliError(
           EXIT.usage,
-          "--reason is one line of 3 to 500 characters, --who one of at most 100.",
+          "--reason must be one line of 3 to 500 characters, and --who one line of at most 100.",
         );
       finish(
         await ports.accessLocally({

@@ -105,7 +105,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   const show = clientCommand("show")
     .summary(`show the settings of a ${noun} that guacamole manages`)
     .description(
-      `Shows the declared settings of a ${noun}, and whether the primary has it. Passwords are never shown.`,
+      `Shows the managed settings of a ${noun}, and whether the primary has it. Passwords are never shown.`,
     )
     .argument(`<${noun}>`, `the ${noun}'s name`)
     .addHelpText("after", `\nExample:\n  guacamole ${noun} show ${example} --output yaml`)
@@ -174,7 +174,7 @@ function renderOne<One extends Item, Many extends Items>(
   if (declared === ABSENT && one.state === "in-force") {
     const before = existed === false ? ": nothing was dropped" : " now";
     const fact = existed ? "is dropped" : `does not exist${before}`;
-    const later = ` A later role of this name is dropped too, until you run 'guacamole role forget'.`;
+    const later = " A later role of this name is dropped too, until you run 'guacamole role forget NAME'.";
     return `${one.name} ${fact}.${isKeptAbsent(kind, one) ? later : ""}\n`;
   }
   const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
@@ -190,14 +190,14 @@ function renderMany<One extends Item, Many extends Items>(kind: DeclaredNoun<One
   const { drift, detail, corrected } = many;
   const rows = items.map((one) => [
     one.name,
-    one.state,
+    one.state.replace("in-force", "applied").replace("impossible", "failed"),
     kind.summaryOf(one),
     withoutControls(one.reason ?? ""),
   ]);
   return [
     items.length === 0
-      ? `No ${kind.noun} is declared.\n`
-      : renderTable([kind.noun, "state", "declared", ""], rows),
+      ? `guacamole manages no ${kind.noun}s.\n`
+      : renderTable([kind.noun, "state", "settings", ""], rows),
     ...(drift === "report" ? ["Manual changes are reported, and not reverted.\n"] : []),
     ...(detail === null ? [] : [`${withoutControls(detail)}\n`]),
     ...corrected.map(({ name, what, at }) => `${at}: ${name} was changed manually, and reverted: ${what}\n`),

@@ -73,13 +73,14 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
   const names = privileges === "none" ? [] : privileges.split(",").filter((each) => each !== "");
   const grants: Record<string, ObjectPrivilege[]> = { [to]: checkedByServer(names) };
   if (madeBy !== undefined) {
-    if (!isMade(on)) throw new CliError(EXIT.usage, `--made-by works for ${MADE_KINDS.join(", ")}`);
+    if (!isMade(on)) throw new CliError(EXIT.usage, `--made-by works only for ${MADE_KINDS.join(", ")}`);
     const defaultPrivileges = { [madeBy]: { [on]: grants } };
     return schema === undefined ? { defaultPrivileges } : { schemas: { [schema]: { defaultPrivileges } } };
   }
-  if (schema === undefined) throw new CliError(EXIT.usage, "--in is needed: the schema");
+  if (schema === undefined) throw new CliError(EXIT.usage, "name the schema with --in");
   if (on === "schema") {
-    if (named !== undefined) throw new CliError(EXIT.usage, "--named is for objects: --in names the schema");
+    if (named !== undefined)
+      throw new CliError(EXIT.usage, "--named does not apply to a schema: name the schema with --in");
     return { schemas: { [schema]: { privileges: { [to]: checkedByServer(names) } } } };
   }
   const objects = Object.fromEntries((named ?? [EVERY_OBJECT]).map((each) => [each, grants]));
@@ -109,7 +110,7 @@ function defaultPhrases(
   defaults: NonNullable<DatabaseRequest["defaultPrivileges"]>,
 ): readonly string[] {
   return Object.entries(defaults).flatMap(([creator, grants]) =>
-    MADE_KINDS.flatMap((kind) => phrases(`${kind} that ${creator} makes${where}`, grants[kind] ?? {})),
+    MADE_KINDS.flatMap((kind) => phrases(`${kind} that ${creator} creates${where}`, grants[kind] ?? {})),
   );
 }
 

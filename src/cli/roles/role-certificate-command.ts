@@ -165,7 +165,7 @@ async function awaitRefused(
   throw new CliError(
     EXIT.unknown,
     `The certificate is revoked, but these members have not confirmed it yet: ${[...pendingIn(found)].join(", ")}.`,
-    "They refuse it as soon as they know. 'guacamole role certificate list' shows their state.",
+    "They refuse it as soon as they receive the change. 'guacamole role certificate list' shows their state.",
   );
 }
 
@@ -225,7 +225,7 @@ function renderMade({
     `  connect      sslmode=verify-full sslcert=${certificate} sslkey=${key} sslrootcert=${serverIssuers === undefined ? ca : "YOUR-ROOT.crt"}`,
     ...(serverIssuers ?? []).map(
       (issuer) =>
-        `  note         PostgreSQL shows a certificate of ${issuer}: sslrootcert is the root of that CA`,
+        `  note         PostgreSQL presents a certificate of ${issuer}: set sslrootcert to the root certificate of that CA`,
     ),
     ...notices.map((notice) => `  note         ${notice}`),
   ]);

@@ -23,7 +23,7 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, once: a restored or later role with that name is kept, unless the spec declares it absent. A role that owns objects is not dropped: the output says what to do first.",
+      "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. A role that owns objects is not dropped: the output says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ONE, { params: { name } }),
@@ -185,7 +185,7 @@ function summaryOf({ wish, logins }: RoleDocument): string {
   const { state, memberOf = {}, settings = {}, databaseSettings = {}, rotation: _, ...rest } = wish;
   if (state === ABSENT) return ABSENT;
   const words = Object.entries(rest).map(([name, value]) =>
-    typeof value === "boolean" ? (value ? name : `no ${name}`) : `${name} ${value ?? "for ever"}`,
+    typeof value === "boolean" ? (value ? name : `no ${name}`) : `${name} ${value ?? "forever"}`,
   );
   const memberships = Object.entries(memberOf).map(([name, each_]) =>
     each_ === "none" ? `not in ${name}` : each_ === "admin" ? `admin of ${name}` : `in ${name}`,

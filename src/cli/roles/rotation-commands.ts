@@ -125,7 +125,7 @@ function renderRotated({ role, login, password, previous, notices }: Rotated): s
 /** Which logins work. Nothing if the password was never rotated. */
 export function renderLogins({ name, logins }: RoleDocument): string {
   if (logins === undefined) return withoutControls(`The password of ${name} is not rotated.`).concat("\n");
-  const lines = [`newest login: ${logins.newest}`, `login before: ${previousText(logins.previous)}`];
+  const lines = [`newest login: ${logins.newest}`, `previous login: ${previousText(logins.previous)}`];
   return renderLines(lines);
 }
 

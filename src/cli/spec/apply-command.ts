@@ -27,7 +27,7 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
     )
     .option(...RESTART)
     .option(...YES)
-    .option("--if-generation <number>", "only if the spec still has this generation", numberFromOne)
+    .option("--if-generation <number>", "only if the spec still has this version", numberFromOne)
     .option(...REASON)
     .addHelpText(
       "after",

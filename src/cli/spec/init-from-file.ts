@@ -29,8 +29,8 @@ export async function initFromFile(
   if (follow?.kind === "site")
     throw new CliError(
       EXIT.refused,
-      `${file.name} has this cluster follow ${follow.site}, so it makes no data of its own. Nothing was changed.`,
-      "Name the file in [cluster] spec-file on both sites. Or run 'guacamole apply -f FILE' here, and 'guacamole site link' there.",
+      `${file.name} makes this a standby cluster of ${follow.site}, so it cannot be initialized with its own data. Nothing was changed.`,
+      "Name the file in [cluster] spec-file on both sites. Or run 'guacamole apply -f FILE' here, and 'guacamole site link' on the primary site.",
     );
   const source = await follow?.readSource();
   // A cluster with data keeps its settings, and refuses the next request.

@@ -67,7 +67,7 @@ class SpecFault extends Error {
 }
 
 function tooDeep(at: string): SpecFault {
-  return new SpecFault(`${at} this ${TOO_DEEP}`, "No spec is that deep. Is a bracket never closed?");
+  return new SpecFault(`${at} this ${TOO_DEEP}`, "Check for a bracket that is not closed.");
 }
 
 function place(lines: LineCounter, offset: number): string {
@@ -208,14 +208,14 @@ class SpecReader {
     const { source = "", type } = part;
     const hidden = type === Scalar.PLAIN ? hiddenCharacter(`${source.slice(0, 1)}${source.slice(-1)}`) : null;
     if (hidden !== null)
-      throw new SpecFault(`${this.#at(part)} ${hidden} stands there`, "Type a blank instead.");
+      throw new SpecFault(`${this.#at(part)} ${hidden} is at this position`, "Type a space instead.");
   }
 
   #readAlias(part: Alias): Read {
     const read = this.#anchors.get(part.source);
     if (read !== undefined) return read;
     throw new SpecFault(
-      `${this.#at(part)} of its aliases, *${part.source} stands for a part that holds it, or for none`,
+      `${this.#at(part)} one of its aliases, *${part.source}, refers to an undefined anchor or to a block that contains it`,
     );
   }
 
@@ -227,7 +227,7 @@ class SpecReader {
     const start = this.#text.lastIndexOf("\n", offset - 1) + 1;
     const end = this.#text.indexOf("\n", offset);
     const hidden = hiddenCharacter(this.#text.slice(start, end === -1 ? undefined : end));
-    return hidden === null ? null : `${hidden} is in that line: type a blank instead.`;
+    return hidden === null ? null : `${hidden} is in that line: type a space instead.`;
   }
 }
 

@@ -9,7 +9,7 @@ import type {
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
 export function renderHistory({ versions, generation, next, notices = [] }: SpecHistoryDocument): string {
-  if (versions.length === 0) return `Generation ${generation}; no earlier version is stored.\n`;
+  if (versions.length === 0) return `Spec version ${generation}; no earlier version is stored.\n`;
   const more = next === null ? "" : `\nFor older versions: --before ${next}\n`;
   return `${versions.map(renderVersion).join("\n")}${more}${renderLines(notices)}`;
 }
@@ -22,7 +22,7 @@ function renderVersion(version: SpecVersionDocument) {
   return `${withoutControls(head)}\n${renderChanges(changes, "    ")}`;
 }
 
-const ABSENCES = { removed: "removed", undeclared: "no longer declared" } as const;
+const ABSENCES = { removed: "removed", undeclared: "no longer managed" } as const;
 
 export function renderChanges(changes: readonly SpecChangeDocument[], indent: string): string {
   return changes
@@ -37,10 +37,10 @@ export function renderChanges(changes: readonly SpecChangeDocument[], indent: st
 /** What a document changed, or would change. */
 export function renderApplied({ generation, isDryRun, changes, notices }: SpecAppliedDocument): string {
   const notes = renderLines(notices);
-  if (changes.length === 0) return `${notes}Nothing to change (generation ${generation}).\n`;
+  if (changes.length === 0) return `${notes}Nothing to change (spec version ${generation}).\n`;
   const result = isDryRun
-    ? `This would change generation ${generation}. Nothing was changed.`
-    : `This is generation ${generation}.`;
+    ? `This would change spec version ${generation}. Nothing was changed.`
+    : `The spec is now at version ${generation}.`;
   return `${renderChanges(changes, "")}${notes}${result}\n`;
 }
 

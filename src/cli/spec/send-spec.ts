@@ -42,13 +42,13 @@ export async function sendSpec(
     if (problem === null || (problem.status !== 422 && problem.status !== 409)) throw error;
     if (fromFiles !== undefined && problem.errors?.[0]?.field.startsWith("fromFiles") === true) {
       const applied = await sendSpec(client, { ...spec, fromFiles: undefined }, options);
-      const notice = `Not masked, because this member's release cannot: ${fromFiles}. Apply the file again after the upgrade to 0.6.0.`;
+      const notice = `These values from files are not masked, because this member runs an older release: ${fromFiles}. Apply the file again after the upgrade to 0.6.0.`;
       return { ...applied, notices: [...applied.notices, notice] };
     }
     if (problem.errors?.[0]?.field.startsWith("passwords") === true)
       throw new CliError(
         EXIT.refused,
-        "This member's release takes no password in a spec. Nothing was changed.",
+        "This member's release does not accept passwords in a spec. Nothing was changed.",
         "Upgrade guacamole to 0.5.0, or leave the passwords out and run 'guacamole role password ROLE'.",
         problem,
       );

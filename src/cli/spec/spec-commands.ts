@@ -66,10 +66,10 @@ function showCommand(ports: CliPorts) {
 function renderInForce({ generation, members }: SpecDocument): string {
   const others = members.filter(({ state }) => state !== "in-force");
   const behind = others.map(({ name, state, generation: has }) =>
-    has === null ? `${name}: ${state}` : `${name}: ${state}, it has ${has}`,
+    has === null ? `${name}: ${state}` : `${name}: ${state}, at version ${has}`,
   );
   const where = behind.length === 0 ? "every member" : `every member except ${behind.join("; ")}`;
-  return `# Generation ${generation}, in force on ${where}.\n`;
+  return `# Spec version ${generation}, applied on ${where}.\n`;
 }
 
 function exportCommand(ports: CliPorts) {
@@ -92,7 +92,7 @@ function exportCommand(ports: CliPorts) {
         if (generation !== undefined)
           throw new CliError(
             EXIT.usage,
-            "--full takes no generation: earlier versions have neither tags nor sites",
+            "--full works only for the current version: earlier versions store neither tags nor sites",
           );
         const file = fullFileOf(await (await openClient(ports, options)).get("/v1/spec/full"));
         return printResult(ports, options.output, file.content, () => renderFullFile(file));

@@ -160,11 +160,11 @@ function requireFitting(sites: readonly Site[]): void {
       );
     if (source.follow !== null)
       throw wrong(
-        `${followed} follows, so it cannot be followed`,
-        "Write follow only into the block of the site that gets its data from the other.",
+        `${followed} is a standby cluster itself, so no site can replicate from it`,
+        "Write 'follow' only in the block of the standby cluster.",
       );
     if (earlier.some((other) => other.followed === followed))
-      throw wrong(`two sites follow ${followed}`, "A cluster has one link.");
+      throw wrong(`two sites replicate from ${followed}`, "A cluster can be linked to only one other site.");
   }
 }
 
@@ -270,7 +270,7 @@ class Site {
       .slice(0, FLAWS_SHOWN)
       .map(
         (path) =>
-          `${this.#at([path])}: ${path.join(".")} has no value, which YAML reads as null, the order to remove it`,
+          `${this.#at([path])}: ${path.join(".")} has no value, which YAML reads as null, and null would remove it`,
       );
     if (empty !== undefined) throw new CliError(EXIT.refused, empty, NOT_EMPTY, null, moreEmpty);
     const { initialize, follow } = this.#unread;
@@ -337,7 +337,7 @@ class Site {
     throw new CliError(
       EXIT.usage,
       `${this.#at([path])}: ${read.ok ? `${file} is empty` : read.error}`,
-      "The file is read where the spec is read, by the same user. A relative path begins at the spec's directory.",
+      "The file is read on the same host and by the same user as the spec. A relative path starts at the spec's directory.",
     );
   }
 

@@ -42,5 +42,5 @@ function withoutControls(text: string): string {
 /** The end of an error message. PostgreSQL treats a character that only looks like a blank as a letter. */
 export function hiddenIn(text: string): string {
   const hidden = hiddenCharacter(text);
-  return hidden === null ? "" : `; the line contains ${hidden}: type a blank instead`;
+  return hidden === null ? "" : `; the line contains ${hidden}: type a space instead`;
 }

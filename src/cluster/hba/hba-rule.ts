@@ -139,7 +139,7 @@ export function checkRule(rule: HbaRule): Result<HbaRule, string> {
   if (!options.ok) return options;
   if (comment !== undefined && !isComment(comment))
     return err(
-      `a comment is text of at most ${COMMENT_MAX} characters, without control characters, and no line of it begins with '${SCOPE_WORD}'`,
+      `a comment must have at most ${COMMENT_MAX} characters and no control characters, and no line of it may begin with '${SCOPE_WORD}'`,
     );
   if (roles !== undefined && roles.length === 0) return err("roles is empty: the rule would never apply");
   if (members !== undefined && members.length === 0)
@@ -192,7 +192,7 @@ export function checkIdentMap({
 function whyNoItemName(name: string | undefined): string | null {
   return name === undefined || ITEM_NAME.test(name)
     ? null
-    : "its name begins with a letter and has at most 40 lower-case letters, digits, dots, dashes and underscores";
+    : "its name must begin with a letter and have at most 40 lower-case letters, digits, dots, dashes and underscores";
 }
 
 function checkNames(
@@ -282,7 +282,9 @@ function checkOptions(
     const value = options[name] ?? "";
     if (!known.includes(name)) {
       const what = known.length === 0 ? "none" : known.join(", ");
-      return err(`'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (there: ${what})`);
+      return err(
+        `'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (valid options: ${what})`,
+      );
     }
     if (value.length > COMMENT_MAX || hasControls(value))
       return err(

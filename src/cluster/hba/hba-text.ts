@@ -90,7 +90,7 @@ function readScope(text: string): Result<Scope, string> {
     else if (value !== "" && name === "name") scope = { ...scope, name: value };
     else
       return err(
-        `'# ${SCOPE_WORD}' is followed by name=NAME, roles=primary, roles=standby or members=NAME,NAME`,
+        `'# ${SCOPE_WORD}' must be followed by name=NAME, roles=primary, roles=standby or members=NAME,NAME`,
       );
   }
   return ok(scope);
@@ -99,7 +99,7 @@ function readScope(text: string): Result<Scope, string> {
 function readRule(fields: Fields): Result<HbaRule, string> {
   const [first, databases, users, ...rest] = fields;
   const word = only(first);
-  if (word === null) return err("a rule begins with one type");
+  if (word === null) return err("a rule must begin with one connection type");
   if (/^include(_if_exists|_dir)?$/.test(word))
     return err(`'${word}' names another file, which is not replicated: write its rules here`);
   const type = HBA_TYPES.find((each) => each === word);
@@ -113,7 +113,9 @@ function readRule(fields: Fields): Result<HbaRule, string> {
   const [methodField, ...optionFields] = afterAddress;
   const method = only(methodField);
   if (method === null)
-    return err(methodField === undefined ? "the line ends before the method" : "a rule has one method");
+    return err(
+      methodField === undefined ? "the line ends before the method" : "a rule must have exactly one method",
+    );
   const options = readOptions(optionFields.flat());
   if (!options.ok) return options;
   return ok({
@@ -130,7 +132,7 @@ function readAddress(fields: Fields): Result<{ readonly address: string; readonl
   const [field, ...rest] = fields;
   if (field === undefined) return err("the line ends before the address");
   const address = only(field);
-  if (address === null) return err("a rule has one address: write another rule for the other one");
+  if (address === null) return err("a rule has one address: write a separate rule for each");
   const isKeyword = address === "all" || address === "samehost" || address === "samenet";
   if (isKeyword && field[0]?.isQuoted === true) return err(`"${address}" in quotes would be a host name`);
   const ip = parseIpAddress(address);
@@ -246,7 +248,7 @@ function readIdentLine(
     field.length === 1 && field[0] !== undefined ? asWritten(field[0]) : null,
   );
   if (map == null || systemUser == null || databaseUser == null || rest.length > 0)
-    return err("a line has three words: a map, a system user and a database user");
+    return err("a line must have three fields: a map, a system user and a database user");
   const entry = checkIdentMap({ ...above, map, systemUser, databaseUser });
   return entry.ok ? ok({ entry: entry.value }) : entry;
 }

@@ -37,14 +37,14 @@ export function readLine(line: string): Result<TokenLine, string> {
 /** Reads exactly one token. */
 export function readToken(text: string): Result<Token, string> {
   const said = text.slice(0, 80);
-  if (/[\0\n\r]/.test(text)) return err("a name is one line");
+  if (/[\0\n\r]/.test(text)) return err("a name must be on one line");
   const line = readLine(text);
   if (!line.ok) return line;
   const [field, ...more] = line.value.fields;
   const [token, ...rest] = field ?? [];
   const isOne = token !== undefined && more.length === 0 && rest.length === 0 && line.value.comment === null;
   if (!isOne || /^[,\s]|[,\s]$/.test(text))
-    return err(`'${said}' is not one name: put double quotes around what has blanks, commas or '#'`);
+    return err(`'${said}' is not one name: put double quotes around a name with spaces, commas or '#'`);
   return ok(token);
 }
 

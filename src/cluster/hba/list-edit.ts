@@ -72,7 +72,7 @@ export class ItemFinder {
     if (only !== undefined && same.length === 1) return ok(only);
     return err({
       kind: "overtaken",
-      message: `${this.#noun} ${number} is gone, or there are several equal ones`,
+      message: `${this.#noun} ${number} cannot be identified any more: somebody has changed or removed it meanwhile, or the list has several identical ones`,
     });
   }
 }
@@ -115,7 +115,7 @@ function indexOf(
       ? ok(place.number - 1)
       : err({
           kind: "no-place",
-          message: `there is no place ${place.number}: the last is ${items.length + 1}`,
+          message: `there is no position ${place.number}: the last one is ${items.length + 1}`,
         });
   const anchor = anchorOf(items, place.item, finder);
   if (!anchor.ok) return anchor;

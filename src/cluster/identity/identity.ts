@@ -103,9 +103,9 @@ export function validateProviders(
 
 function flawBeside({ name, issuer }: IdentityProvider, others: readonly IdentityProvider[]) {
   if (others.some((other) => other.name === name))
-    return { field: "name", flaw: "another provider has it already" };
+    return { field: "name", flaw: "is already used by another provider" };
   if (others.some((other) => other.issuer === issuer))
-    return { field: "issuer", flaw: "another provider has it already, so its tokens would match both" };
+    return { field: "issuer", flaw: "is already used by another provider, so its tokens would match both" };
   return null;
 }
 

@@ -55,7 +55,7 @@ export function checkNames(change: ParameterLayersChange): readonly ParameterIss
   return changesOf(change).flatMap(({ name, value, layer }): readonly ParameterIssue[] => {
     const owner = ownerOf(name);
     if (owner !== null && !ONCE_SETTABLE.has(name))
-      return [{ name, code: "parameter-owned", message: `${name} is guacamole's: ${owner}.` }];
+      return [{ name, code: "parameter-owned", message: `${name} is managed by guacamole: ${owner}.` }];
     const flaw = validateText(value);
     if (flaw !== null) return [invalid(name, flaw)];
     if (name === USED_BY_GUACAMOLE && layer !== "cluster")
@@ -66,7 +66,7 @@ export function checkNames(change: ParameterLayersChange): readonly ParameterIss
       return [
         invalid(
           name,
-          "must be the same on every member, because any member can follow any other: set it for the cluster",
+          "must be the same on every member, because any member can become a standby of any other: set it for the cluster",
         ),
       ];
     }
@@ -127,7 +127,7 @@ function checkChange(
   if (name === "wal_level" && normalized.value === "minimal")
     return invalid(name, "must be replica or logical: standbys need the WAL");
   if (name === "max_wal_senders" && Number(normalized.value) < WAL_SENDERS_MIN)
-    return invalid(name, `must be ${WAL_SENDERS_MIN} or more: standbys and clones need them`);
+    return invalid(name, `must be ${WAL_SENDERS_MIN} or more: standbys and base backups need WAL senders`);
   return null;
 }
 
@@ -257,7 +257,7 @@ function whenLoaded(name: string, servers: readonly ServerAnswer[]): string {
   const library = own(server.libraries?.unloaded, name);
   return library === undefined
     ? "takes effect when PostgreSQL loads its library"
-    : `takes effect in sessions that have loaded ${library}. Those that use an extension load its library; any other belongs in ${PRELOADED}`;
+    : `takes effect in sessions that have loaded ${library}. A session loads an extension's library when it uses the extension; add any other library to ${PRELOADED}`;
 }
 
 function makesReadOnly(change: ParameterLayersChange): boolean {

@@ -90,7 +90,7 @@ function ofMemory(
       name: "wal_buffers",
       value: size(Math.min(16 * MB, sharedBytes / 32)),
       reason:
-        "what PostgreSQL takes with its usual WAL files of 16 MB: by itself it takes at most one file, and guacamole's have 4 MB by default",
+        "what PostgreSQL would choose with 16 MB WAL segments; its automatic value is at most one segment, and guacamole's default segment is 4 MB",
     },
     {
       name: "effective_cache_size",
@@ -190,8 +190,8 @@ function ofDisk({ disk }: MachineFacts): readonly Suggestion[] {
       name: "random_page_cost",
       value: isSsd ? "1.1" : "4",
       reason: isSsd
-        ? "on an SSD a random page costs hardly more than the next one"
-        : "on a rotating disk a random page is expensive",
+        ? "on an SSD a random read costs little more than a sequential one"
+        : "on a rotating disk a random read is expensive",
     },
     {
       name: "effective_io_concurrency",

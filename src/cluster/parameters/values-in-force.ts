@@ -10,7 +10,7 @@ export const PREPARED_LIMIT = "max_prepared_transactions";
 export function whyTooFewPrepared(wanted: number, inUse: number | null | undefined): string | null {
   if (inUse == null || !(wanted < inUse)) return null;
   const kept = inUse === 1 ? "a transaction is prepared" : `${inUse} transactions are prepared`;
-  return `${PREPARED_LIMIT} cannot be ${wanted} while ${kept}: pg_prepared_xacts names them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
+  return `${PREPARED_LIMIT} cannot be ${wanted} while ${kept}: pg_prepared_xacts lists them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
 }
 
 /** The same for what the files of the primary say. */

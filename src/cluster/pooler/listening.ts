@@ -12,12 +12,13 @@ export type OtherPoolers = (typeof OTHER_POOLERS)[number];
 
 /** Why a port is closed, as a clause. */
 export const WHY_CLOSED = {
-  "another-serves": "it cannot serve, and another pooler does",
-  "cut-off": "it cannot serve, and another pooler that this host does not hear of may",
-  "login-refused": "PostgreSQL refuses its login, and its member has not given it another",
+  "another-serves": "it cannot serve clients, and another pooler can",
+  "cut-off": "it cannot serve clients, and a pooler that this host cannot reach may be able to",
+  "login-refused":
+    "PostgreSQL refuses the pooler's own login, and guacamole on that host has not given it new credentials",
   "stale-rules":
-    "the cluster has replaced its rules for connections, and its member has not given it the new ones",
-  ending: "its host or pod shuts down",
+    "the pg_hba.conf rules have changed, and guacamole on that host has not given it the new ones",
+  ending: "its host or pod is shutting down",
 } as const;
 export type ClosedFor = keyof typeof WHY_CLOSED;
 

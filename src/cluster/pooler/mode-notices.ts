@@ -70,7 +70,9 @@ function describeClients(pools: readonly Pool[]): string {
     const count = own.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
     return count === 0 ? [] : [`${count} of ${role}`];
   });
-  return counts.length === 0 ? "No pooler reports such a client now." : `Clients now: ${listed(counts)}.`;
+  return counts.length === 0
+    ? "No pooler reports an affected client now."
+    : `Affected clients now: ${listed(counts)}.`;
 }
 
 function listed(items: readonly string[]): string {

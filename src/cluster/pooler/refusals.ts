@@ -36,7 +36,7 @@ interface Ground {
 }
 
 const OWN_PREFIX = "guacamole_";
-const DIRECTLY = "connect to PostgreSQL's own port";
+const DIRECTLY = "connect directly to PostgreSQL's port";
 
 const IS_POWERFUL = `EXISTS (
       WITH RECURSIVE held(id) AS (
@@ -56,7 +56,7 @@ export const GROUNDS = {
   own: {
     sql: `starts_with(asked.rolname, '${OWN_PREFIX}')`,
     holds: ({ name }) => name.startsWith(OWN_PREFIX),
-    because: "it is a break-glass role, or guacamole's own",
+    because: "it is a break-glass role, or one of guacamole's own roles",
     wayOut: () => DIRECTLY,
   },
   "no-login": {
@@ -87,14 +87,14 @@ export const GROUNDS = {
   powerful: {
     sql: `admitted IS NULL AND ${IS_POWERFUL}`,
     holds: ({ isPowerful, admission }) => isPowerful && admission === "none",
-    because: "it is powerful, by an attribute such as CREATEROLE or a group such as pg_read_all_data",
+    because: "it is privileged, through an attribute such as CREATEROLE or a group such as pg_read_all_data",
     wayOut: (role) => `run 'guacamole pooler admit ${role}' as an admin, or ${DIRECTLY}`,
     keepsClients: true,
   },
   "admitted-former": {
     sql: `admitted <> asked.oid::text AND ${IS_POWERFUL}`,
     holds: ({ isPowerful, admission }) => isPowerful && admission === "former",
-    because: "it is powerful, and its admission was for an earlier role of that name",
+    because: "it is privileged, and only an earlier role of that name was admitted",
     wayOut: (role) => `run 'guacamole pooler admit ${role} --revoke' and 'guacamole pooler admit ${role}'`,
     keepsClients: true,
   },
@@ -111,7 +111,7 @@ export function refusalOf(role: JudgedRole | null, now: string): Refusal | null 
 /** The function of another release may give a reason that is not known here, or none. */
 export function groundOf(refusal: string): Omit<Ground, "sql" | "holds"> {
   if (Object.hasOwn(GROUNDS, refusal)) return GROUNDS[refusal as Refusal];
-  return { because: "it is locked, or powerful", wayOut: () => DIRECTLY };
+  return { because: "it is locked or privileged", wayOut: () => DIRECTLY };
 }
 
 /** The names that may come although they are powerful. A role whose password is rotated comes by its two logins. */

@@ -9,7 +9,7 @@ import { CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
 export type PooledCluster = Pick<ClusterState, "spec" | "featureLevel" | "pooledWithoutReset">;
 
 export const RESET_IS_OFF =
-  "The reset between transactions is off, so a client's SET, role and temporary tables can reach the next client. If no application relies on a SET that stays, run 'guacamole pooler set --reset yes'.";
+  "The reset between transactions is off, so a client's SET, role and temporary tables can reach the next client. If no application relies on a SET that outlasts its transaction, run 'guacamole pooler set --reset yes'.";
 
 /** Where the spec does not say. */
 export function resetsByDefault({ featureLevel, pooledWithoutReset }: PooledCluster): boolean {

@@ -70,11 +70,11 @@ export function ruleNotices(state: ClusterState): RuleNotices {
 function whatInstead(rule: HbaRule, hasGroups: boolean): string | null {
   const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES, hasGroups);
   const names = `${unmatched.slice(0, 3).join(", ")}${unmatched.length > 3 ? ", …" : ""}`;
-  const widened = `cannot match ${names}, and takes that for 'all'`;
+  const widened = `cannot match ${names}, and treats that as 'all'`;
   if (unchecked !== null)
     return `a pooler cannot check '${unchecked}', so it refuses these clients${names === "" ? "" : `; it ${widened}`}`;
   if (names !== "" && rule.method === "reject") return `a pooler ${widened}, so it refuses more clients`;
-  if (names !== "") return `a pooler cannot match ${names}, so it admits nobody by that`;
+  if (names !== "") return `a pooler cannot match ${names}, so it admits no client through that entry`;
   return rule.method === "trust" && rules.length > 0
     ? "a pooler asks these clients for their password"
     : null;

@@ -24,7 +24,7 @@ const ENTRIES_MAX = 200;
 /** Why no database with this name can be declared, in a sentence. Null: it can. */
 export function validateDatabaseName(name: string): string | null {
   if (name === "template0") return "it is PostgreSQL's own template, and cannot be changed";
-  if (name === POOLER_DATABASE) return "it is guacamole's own, where poolers look up logins";
+  if (name === POOLER_DATABASE) return "it is reserved for guacamole, whose poolers look up logins there";
   return validateName(name);
 }
 
@@ -32,15 +32,15 @@ export function validateDatabaseName(name: string): string | null {
 export function validateDatabase(name: string, database: DatabaseFields): string | null {
   const { isAbsent, isTrusted: _, connectionLimit = -1, encoding = "UTF8", locale = "C", ...rest } = database;
   if (isAbsent === true) {
-    if (OWN_DATABASES.has(name)) return "guacamole, or every new database, needs it";
+    if (OWN_DATABASES.has(name)) return "it cannot be dropped, because guacamole or CREATE DATABASE needs it";
     return Object.values(rest).every((value) => value === undefined)
       ? null
-      : "a database that is to be dropped has no other fields";
+      : "a database with 'state: absent' can have no other fields";
   }
   if (!Number.isInteger(connectionLimit) || connectionLimit < -1 || connectionLimit > CONNECTIONS_MAX)
-    return `connectionLimit is -1 (none) to ${CONNECTIONS_MAX}`;
-  if (!ENCODING.test(encoding)) return "encoding is a name such as UTF8";
-  if (!LOCALE.test(locale)) return "locale is a name such as C.UTF-8";
+    return `connectionLimit must be from -1 (no limit) to ${CONNECTIONS_MAX}`;
+  if (!ENCODING.test(encoding)) return "encoding must be a name such as UTF8";
+  if (!LOCALE.test(locale)) return "locale must be a name such as C.UTF-8";
   const owner = database.owner === undefined ? null : validateOwner(database.owner);
   if (owner !== null) return `owner: ${owner}`;
   return (

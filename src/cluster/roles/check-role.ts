@@ -32,7 +32,7 @@ export const SUPERUSER = "postgres";
 export function validateRoleName(name: string): string | null {
   if (name === SUPERUSER) return "it is the superuser as which guacamole itself connects";
   if (name === REPLICATION_ROLE || name.startsWith("guacamole"))
-    return "names that begin with 'guacamole' are guacamole's own roles; members use them among themselves";
+    return "names that begin with 'guacamole' are reserved for guacamole's own roles";
   if (name.startsWith("pg_")) return "names that begin with 'pg_' are PostgreSQL's own";
   if (RESERVED.has(name)) return "it is an SQL keyword for another role";
   return validateName(name);
@@ -40,9 +40,9 @@ export function validateRoleName(name: string): string | null {
 
 /** Why PostgreSQL accepts no such name. Null: it does. */
 export function validateName(name: string): string | null {
-  if (name === "" || name === "__proto__") return "nothing is called so";
+  if (name === "" || name === "__proto__") return "the name is empty or reserved";
   if (new TextEncoder().encode(name).length > NAME_BYTES_MAX)
-    return `a name has at most ${NAME_BYTES_MAX} bytes`;
+    return `a name can have at most ${NAME_BYTES_MAX} bytes`;
   return hasControls(name) ? "it contains control characters" : null;
 }
 
@@ -51,12 +51,12 @@ export function validateRole(role: RoleFields): string | null {
   const { isAbsent, isOnce, isTrusted: _, logins: __, password, connectionLimit = -1, ...rest } = role;
   if (isAbsent === true) {
     const isAlone = password === undefined && role.connectionLimit === undefined && isEmpty(rest);
-    return isAlone ? null : "a role that is to be dropped has no other fields";
+    return isAlone ? null : "a role with 'state: absent' can have no other fields";
   }
   if (password !== undefined && password !== null && !isScramVerifier(password))
     return "password: must be a SCRAM-SHA-256 verifier";
   if (!Number.isInteger(connectionLimit) || connectionLimit < -1 || connectionLimit > CONNECTIONS_MAX)
-    return `connectionLimit is -1 (none) to ${CONNECTIONS_MAX}`;
+    return `connectionLimit must be from -1 (no limit) to ${CONNECTIONS_MAX}`;
   return validateMemberships(role) ?? validateSettings(role.settings ?? {}) ?? validateDatabaseSettings(role);
 }
 

@@ -88,10 +88,10 @@ export function validateRotation(name: string, role: RoleFields): string | null 
   if (rotation === undefined) return null;
   const { overlapSeconds } = rotation;
   if (!Number.isInteger(overlapSeconds) || overlapSeconds < 0 || overlapSeconds > OVERLAP_SECONDS_MAX)
-    return `rotation: overlapSeconds is 0 to ${OVERLAP_SECONDS_MAX}`;
+    return `rotation: overlapSeconds must be from 0 to ${OVERLAP_SECONDS_MAX}`;
   if (new TextEncoder().encode(loginName(name, "a")).length > 63)
-    return `rotation: a name of 63 bytes at most is left for ${loginName(name, "a")}`;
-  if (replication === true) return "rotation: not possible for a role with replication";
+    return `rotation: the login name ${loginName(name, "a")} would be longer than 63 bytes`;
+  if (replication === true) return "rotation: not possible for a role with the REPLICATION attribute";
   const isOwn = login === true || password !== undefined || validUntil !== undefined;
   return logins !== undefined && isOwn
     ? `its password is rotated between two logins, so login, password and validUntil cannot be set: use 'guacamole role rotate'`
@@ -105,7 +105,7 @@ export function validateLoginNames(declared: DeclaredSpec | null): string | null
     for (const turn of ["a", "b"] as const) {
       const login = loginName(name, turn);
       if (roleSpecOf(declared ?? undefined, login) !== null)
-        return `${login} is a login of ${name}, whose password is rotated, so it cannot be declared`;
+        return `${login} is a login of ${name}, whose password is rotated, so it cannot be managed as a separate role`;
     }
   }
   return null;

@@ -66,7 +66,7 @@ function Troubles({
         <Note key={member} tone="unknown">
           The values on {member} are not known:{" "}
           {members.some(({ name, state }) => name === member && ["stopped", "empty"].includes(state))
-            ? "its PostgreSQL does not run"
+            ? "its PostgreSQL is not running"
             : why}
         </Note>
       ))}
@@ -125,7 +125,14 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
           [
             "Set by",
             ({ members }) =>
-              listed([...new Set(members.flatMap(({ source }) => source?.replaceAll("-", " ") ?? []))]),
+              listed([
+                ...new Set(
+                  members.flatMap(
+                    ({ source }) =>
+                      source?.replace("base-file", "postgresql.conf").replaceAll("-", " ") ?? [],
+                  ),
+                ),
+              ]),
           ],
         ]}
       />

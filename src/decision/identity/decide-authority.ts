@@ -47,7 +47,7 @@ function tellSilent({ state }: ClusterView, silent: readonly Member[]): ClusterD
   if (operation.phase === phase || (silent.length === 0 && !isToldWaiting)) return null;
   const message =
     silent.length > 0
-      ? `waiting for ${names}, which does not answer: start it, or remove it ('guacamole member remove NAME'). Without the new authority it could not come back`
-      : "all members answer again";
+      ? `waiting for ${names} (not responding). A member that misses the new CA cannot rejoin: start it, or remove it with 'guacamole member remove NAME'`
+      : "all members are responding again";
   return progress(operation.id, phase, message);
 }

@@ -58,7 +58,7 @@ export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonl
   const which = holdUps.length === 1 ? "a transaction" : "transactions";
   const why =
     `${which} did not end within ${seconds} s of the poolers' pause: ${describeHoldUps(holdUps)}. ` +
-    "The primary was not stopped, and the poolers go on. Try again later, end it with pg_terminate_backend(pid), " +
+    "The primary was not stopped, and the poolers have resumed. Try again later, end it with pg_terminate_backend(pid), " +
     "wait longer ('guacamole pooler set --pause-timeout'), or let it fail ('guacamole switchover --interrupt')";
   const { switchover, restart } = state;
   if (switchover !== null)

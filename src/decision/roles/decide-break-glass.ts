@@ -73,7 +73,13 @@ function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): r
     );
   return isSame
     ? []
-    : [{ kind: "guard", grants: wanted, reason: "the supervisor is to know what is agreed" }];
+    : [
+        {
+          kind: "guard",
+          grants: wanted,
+          reason: "the supervisor's list of break-glass access is out of date",
+        },
+      ];
 }
 
 function isAsWanted(wanted: GuardedGrant, status: GuardedStatus | undefined): boolean {
@@ -95,7 +101,8 @@ function decideRoles(view: BreakGlassView): readonly BreakGlassStep[] {
     const found = roles.find(({ name }) => name === grant.role);
     if (grant.verifier === null || validUntilMs === null) return [];
     if (found?.isOpen === true && found.validUntilMs === validUntilMs) return [];
-    const reason = found === undefined ? "it is agreed" : "it is not as is agreed";
+    const reason =
+      found === undefined ? "the access was granted" : "the role differs from the granted access";
     return [{ kind: "open-role", role: grant.role, verifier: grant.verifier, validUntilMs, reason }];
   });
   return [...closing, ...opening];
@@ -109,10 +116,10 @@ function stands({ guarded, nowWallMs }: BreakGlassView, grant: BreakGlassGrant):
 
 function whyNone({ grants, guarded }: BreakGlassView, role: string): string {
   const grant = grants.find((each) => each.role === role);
-  if (grant === undefined) return "no grant is known for it";
-  if (grant.ended !== null) return `its grant has ended: ${grant.ended.why}`;
+  if (grant === undefined) return "no break-glass access is known for this role";
+  if (grant.ended !== null) return `its break-glass access has ended: ${grant.ended.why}`;
   const why = guarded?.find(({ id }) => id === grant.id)?.why;
-  return why ?? "nobody here holds it to its time yet";
+  return why ?? "this host's supervisor does not enforce its expiry yet";
 }
 
 /** The end that the leader records: the time is over by its wall clock, or by the clock of the primary's host. Null: none. */

@@ -78,7 +78,7 @@ function placeOf({ item, statement }: CatalogStep, declared: DeclaredSpec): stri
 function whyKept({ sort, name, inside }: DeclaredDrop): string {
   const wayOut =
     inside === null
-      ? `'guacamole ${sort} forget' keeps it; 'guacamole ${sort} drop' drops it.`
-      : "Declare it to keep it, or drop it with SQL.";
-  return `The ${sort} ${name} is not dropped: it may have been restored or created after its drop was declared. ${wayOut}`;
+      ? `'guacamole ${sort} forget NAME' keeps it; 'guacamole ${sort} drop NAME' drops it.`
+      : "To keep it, add it to the spec. Otherwise drop it with SQL.";
+  return `The ${sort} ${name} is not dropped: it may have been restored or created after the drop was requested. ${wayOut}`;
 }

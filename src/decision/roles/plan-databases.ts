@@ -35,7 +35,7 @@ interface DatabasePlan {
   readonly impossible: readonly DeclaredProblem[];
 }
 
-const UNREAD = "Its contents cannot be read: it takes no connections, or its catalogs are locked.";
+const UNREAD = "The database cannot be read: it accepts no connections, or its catalogs are locked.";
 
 /** The steps for databases. The contents of a new one come with the next plan. */
 export function planDatabases(
@@ -131,9 +131,10 @@ interface Declared {
 
 function whyImpossible({ name, spec, present, declared, observed }: Declared): string | null {
   if (OWN_DATABASES.has(name) && spec.isTrusted !== true)
-    return "Guacamole or every new database depends on it: only a token of scope 'admin' may declare it.";
+    return "guacamole or CREATE DATABASE depends on this database: only a token of scope 'admin' may manage it.";
   const missing = rolesNamed(spec).find((role) => !isKnown(role, declared, observed));
-  if (missing !== undefined) return `The role ${missing} does not exist: declare it, or create it.`;
+  if (missing !== undefined)
+    return `The role ${missing} does not exist: create it with 'guacamole role set' or with SQL.`;
   if (present === undefined) return null;
   const { encoding, locale } = spec;
   if (encoding !== undefined && encoding.toUpperCase() !== present.encoding.toUpperCase())
@@ -153,7 +154,7 @@ function whyNotExtension(
     if (available === undefined)
       return `The extension ${name} is missing on the primary's host: install its package on every host.`;
     if (!available.isTrusted && isTrusted !== true)
-      return `The extension ${name} is not trusted: only a token of scope 'admin' may declare it.`;
+      return `The extension ${name} is not trusted: only a token of scope 'admin' may install it.`;
   }
   return null;
 }

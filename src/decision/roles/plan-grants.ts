@@ -42,7 +42,7 @@ const MAINTAIN_FROM = 17;
 const NAMES_MAX = 50;
 /** Names per sentence. */
 const NAMES_TOLD = 5;
-const ONLY_ADMIN = "only a token of scope 'admin' may declare it";
+const ONLY_ADMIN = "only a token of scope 'admin' may grant this";
 const NOUNS: Readonly<Record<ObjectKind, string>> = {
   tables: "table",
   sequences: "sequence",
@@ -133,7 +133,9 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
     }
   }
   for (const [what, names] of dangerous)
-    unmet.add(`${what} ${told([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`);
+    unmet.add(
+      `${what} ${told([...names])} in schema ${schema} would give the grantee its owner's rights: ${ONLY_ADMIN}.`,
+    );
   const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
     chunks(names).map((some) => ({
       statement: {
@@ -239,7 +241,7 @@ function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context:
       const kept = everywhere.filter((each) => !(possible as readonly string[]).includes(each));
       if (schema !== null && kept.length > 0)
         unmet.add(
-          `${role} has ${kept.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: declare it for the database.`,
+          `${role} has ${kept.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: set the default privileges for the whole database.`,
         );
       const now =
         schema === null ? present.everywhere[objects] : (present.schemas.get(schema)?.[objects] ?? NONE);
@@ -253,7 +255,7 @@ function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context:
           role,
           privileges,
         },
-        what: `privileges of ${role} on ${objects} that ${creator} makes${where}`,
+        what: `privileges of ${role} on ${objects} that ${creator} creates${where}`,
       }));
     }),
   );

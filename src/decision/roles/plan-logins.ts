@@ -45,7 +45,7 @@ export function whyForeign({ item, name, spec }: RoleSubject, { roles }: Observe
   const isOurs = present.password === spec.password || present.memberOf.some(({ role }) => role === item);
   return isOurs
     ? null
-    : `Another role has the name ${name}, which a login of ${item} needs: rename or drop it. If it is that login, GRANT ${item} TO it.`;
+    : `Another role has the name ${name}, which a login of ${item} needs for password rotation. Rename or drop that role. If it is meant to be that login, grant ${item} to it.`;
 }
 
 const ENDED = { login: false, password: null } as const;

@@ -111,12 +111,13 @@ function whyImpossible({ name, spec, powerful, isKnown, hasDatabase }: Declared)
     membership === "none" ? [] : [role],
   );
   const missing = joined.find((role) => !isKnown(role));
-  if (missing !== undefined) return `The role ${missing} does not exist: declare it, or create it.`;
+  if (missing !== undefined)
+    return `The role ${missing} does not exist: create it with 'guacamole role set' or with SQL.`;
   const nowhere = Object.keys(spec.databaseSettings ?? {}).find((each) => !hasDatabase(each));
   if (nowhere !== undefined) return `The database ${nowhere} does not exist.`;
   if (spec.isTrusted === true) return null;
   if (powerful.has(name))
-    return "On the server this role has the rights of a superuser, or can get them: only a token of scope 'admin' may declare it.";
+    return "On the server this role has the rights of a superuser, or can get them: only a token of scope 'admin' may manage it.";
   const guarded = joined.find((role) => powerful.has(role));
   return guarded === undefined
     ? null

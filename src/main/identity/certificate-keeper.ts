@@ -244,7 +244,7 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
           ? []
           : [`its certificate was not renewed: ${this.#renewalProblem}`]),
         ...(own?.problem == null ? [] : [`the API keeps the old certificate: ${own.problem}`]),
-        ...[...this.#waiting].map(({ name }) => `${name} has not taken the new certificate yet`),
+        ...[...this.#waiting].map(({ name }) => `${name} has not loaded the new certificate yet`),
         ...certificateProblems({ member, ownEndsMs, authorityEndsMs }, clock.wallMs()).map(say),
       ],
       ...(this.#taken === null ? {} : this.#describeTaken(this.#taken)),

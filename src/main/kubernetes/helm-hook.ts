@@ -31,7 +31,7 @@ const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> 
     if (refusal === null) hook.say(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
     return (
       refusal &&
-      `${refusal}\nNothing was changed. To go on all the same, add --no-hooks, or set the value skipChecks.`
+      `${refusal}\nNothing was changed. To continue anyway, add --no-hooks, or set the value skipChecks.`
     );
   },
   async rollback(hook) {
@@ -91,12 +91,12 @@ function whyNotRollout({ name, namespace }: Hook, view: RolloutView | null): str
   if (decision?.reason !== "takes-majority") return null;
   const { ending, down } = decision;
   const kubectl = `kubectl -n ${namespace}`;
-  const harm = `would take the majority, and stop all writes. Not ready: ${down.join(", ")}. Bring that back first.`;
-  if (ending === null) return `Fewer members ${harm}`;
+  const harm = `would lose the Raft quorum, and stop all writes. Not ready: ${down.join(", ")}. Bring those pods back first.`;
+  if (ending === null) return `Scaling down ${harm}`;
   const strategy = (type: string) =>
     `${kubectl} patch statefulset ${name} -p 'spec: {updateStrategy: {type: ${type}, rollingUpdate: null}}'`;
   return `The restart of ${ending} ${harm}
-If this change is what mends it, let it go first:
+If this change is what repairs them, apply it to them first:
   ${strategy("OnDelete")}
   (the same helm command again, without --wait)
   ${kubectl} delete pod ${down.join(" ")}
@@ -107,8 +107,8 @@ If this change is what mends it, let it go first:
 function ofRollback({ name, namespace }: Hook, refusal: string | null): string | null {
   if (refusal === null) return null;
   return `${refusal}
-Nothing was changed. To go on all the same, add --no-hooks.
-Helm keeps a refused rollback as pending, and refuses upgrades until this has removed it:
+Nothing was changed. To continue anyway, add --no-hooks.
+Helm keeps a refused rollback as pending, and refuses upgrades until you remove it:
   kubectl -n ${namespace} delete secret -l owner=helm,name=${name},status=pending-rollback`;
 }
 
@@ -141,7 +141,7 @@ async function awaitSpec(hook: Hook): Promise<string | null> {
       case "not-known":
         return tell(`It is not known whether the members accept the spec: see ${status}.`);
       case "refused":
-        return `The spec is refused: ${step.why}\nThe members go on trying it. Correct the value 'spec', and run 'helm upgrade'.`;
+        return `The spec is refused: ${step.why}\nThe members keep retrying it. Correct the value 'spec', and run 'helm upgrade'.`;
       case "waits":
         watch = step.watch;
         if (look.verdict !== null)

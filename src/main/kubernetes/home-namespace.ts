@@ -24,7 +24,7 @@ export function requireHomeNamespace(dataDir: string, memberId: MemberId, recove
   if (notedFor !== member) writeDurably(file, `${here} ${member}\n`);
   else if (home !== here)
     throw new CannotStart(
-      `this volume belongs to a member in the namespace ${home}, and would disturb its cluster from ${here}. For a copy of the data, restore a backup. If that cluster has ended and moves here, see 'guacamole recover --help'`,
+      `this volume belongs to a member in the namespace ${home}, and would disturb its cluster from ${here}. For a copy of the data, restore a backup. If that cluster is gone and you are moving it here, see 'guacamole recover --help'`,
       EXIT_REMOVED,
     );
 }

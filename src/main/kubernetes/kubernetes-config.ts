@@ -22,7 +22,7 @@ export function buildKubernetes(
   const named = (key: string) => {
     const name = keys.text(key);
     if (name !== null && !OBJECT_NAME.test(name))
-      keys.fail(key, "must be a name in Kubernetes: small letters, digits, dashes and dots");
+      keys.fail(key, "must be a Kubernetes name: lower-case letters, digits, dashes and dots");
     return name;
   };
   const primaryService = named("kubernetes.primary-service");

@@ -43,7 +43,7 @@ export class AccessKeeper {
     try {
       return ok(await this.#accessFor(route));
     } catch (error) {
-      return err(`its login and rules cannot be worked out: ${messageOf(error)}`);
+      return err(`the pooler's credentials and pg_hba.conf rules cannot be prepared: ${messageOf(error)}`);
     }
   }
 

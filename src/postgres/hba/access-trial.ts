@@ -164,7 +164,7 @@ export function judge(stderr: string, { hba, hbaFile, version }: Tried): AccessT
   });
   const hasLoaded = end.startsWith("LOG:  database system ");
   if (!hasLoaded && !end.includes("could not load"))
-    return { kind: "untried", why: `the trial ended before the rules were read: ${end}` };
+    return { kind: "untried", why: `the test server exited before it read the rules: ${end}` };
   if (faults.length > 0) return { kind: "bad", version, faults };
   return hasLoaded
     ? { kind: "good", version }

@@ -43,11 +43,11 @@ export function requiredCapacity(dataDirectory: string, major: number): readonly
   return [
     ...(logical.length === 0 || decodesOnDemand(major) ? [] : [logicalWal(logical)]),
     ...atLeast("max_replication_slots", slots.length, `replication slots: ${listed(slots)}`),
-    ...atLeast(originsLimit, origins, `the progress of subscriptions: ${origins} of them`),
+    ...atLeast(originsLimit, origins, `the replication origins of subscriptions (${origins} in use)`),
     ...atLeast(
       "max_prepared_transactions",
       prepared,
-      `prepared transactions: ${prepared} of them, which pg_prepared_xacts names`,
+      `prepared transactions: ${prepared} are listed in pg_prepared_xacts`,
     ),
   ];
 }

@@ -95,7 +95,7 @@ async function ask(trial: TrialUnderWay, name: string): Promise<Result<string, s
 
 function whyFailed({ wasCancelled, stderr, message }: ProgramFailure): string {
   return wasCancelled
-    ? `PostgreSQL has not read this configuration within ${TRIAL_DEADLINE_MS} ms`
+    ? `PostgreSQL has not read this configuration within ${TRIAL_DEADLINE_MS / 1_000} s`
     : saidOf(stderr) || message;
 }
 

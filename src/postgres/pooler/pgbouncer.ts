@@ -6,7 +6,7 @@ import { runProgram } from "../../outside/program.ts";
 const OLDEST = [1, 24] as const;
 const VERSION_MS_MAX = 5_000;
 const INSTALL =
-  "Debian 13 has it (apt install pgbouncer), apt.postgresql.org has it for older systems, and yum.postgresql.org for Red Hat's. A program in another place is named by pooler.program";
+  "Debian 13 has it (apt install pgbouncer), apt.postgresql.org has it for older systems, and yum.postgresql.org for Red Hat's. If it is installed elsewhere, set [pooler] program in guacamole.toml";
 
 export interface PgBouncer {
   readonly program: string;
@@ -21,7 +21,7 @@ export async function findPgBouncer(named: string | null, path: string): Promise
   const ran = await runProgram({ command: [program, "--version"], deadlineMs: VERSION_MS_MAX });
   if (!ran.ok) return err(`${program} does not run: ${ran.error.message}`);
   const [, version, major, minor] = /^PgBouncer ((\d+)\.(\d+)\S*)/.exec(ran.value.stdout) ?? [];
-  if (version === undefined) return err(`${program} does not say that it is PgBouncer. ${needed}`);
+  if (version === undefined) return err(`${program} does not identify itself as PgBouncer. ${needed}`);
   const isOld = (Number(major) - OLDEST[0] || Number(minor) - OLDEST[1]) < 0;
   return isOld
     ? err(`${program} is PgBouncer ${version}, which is too old. ${needed}`)

@@ -179,7 +179,9 @@ async function requireNoData(sql: postgres.Sql): Promise<void> {
   const found = await sql.unsafe(`SELECT FROM pg_class WHERE oid >= 16384 AND relpersistence <> 't'
     UNION ALL SELECT FROM pg_largeobject_metadata LIMIT 1`);
   if (found.length > 0)
-    throw new Error(`the database ${POOLER_DATABASE} has data that is not guacamole's: give it another name`);
+    throw new Error(
+      `the database ${POOLER_DATABASE} contains data that guacamole did not create, and the poolers need that name: give it another name`,
+    );
 }
 
 /** The role's settings keep a check each second out of the logs, and people's timeouts away from the pooler's sessions. */

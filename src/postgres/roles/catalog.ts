@@ -108,7 +108,7 @@ export class Catalog {
     const [row] = await this.#within((sql) =>
       sql.unsafe<CatalogGlance[]>(GLANCE_QUERY, [], { prepare: true }),
     );
-    if (row === undefined) throw new Error("the query of a glance answers with no row");
+    if (row === undefined) throw new Error("the query for catalog changes returned no row");
     return row;
   }
 
@@ -119,7 +119,7 @@ export class Catalog {
    */
   async read(inside: ReadonlyMap<string, InsideQuestion> = new Map()): Promise<ObservedCatalog> {
     const [row] = await this.#within((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
-    if (row === undefined) throw new Error("the catalog query answers with no row");
+    if (row === undefined) throw new Error("the catalog query returned no row");
     const catalog = parseCatalogRow(row);
     const databases = new Map(catalog.databases);
     const look = async ([name, question]: readonly [string, InsideQuestion]) => {
@@ -335,7 +335,7 @@ export class Catalog {
       if (emptied === null || failure?.isPassing !== true) return failure;
       const [worker] = await sql.unsafe<{ name: string }[]>(WORKERS_QUERY, [emptied]);
       if (worker === undefined) return failure;
-      const message = `The background worker '${worker.name}' is connected to ${emptied}, and may never leave: give its extension another database, or take it out of shared_preload_libraries. ${failure.message}`;
+      const message = `The background worker '${worker.name}' is connected to ${emptied}, and may never disconnect: give its extension another database, or take it out of shared_preload_libraries. ${failure.message}`;
       return { ...failure, message };
     };
     return this.#slow.run(statement, () => this.#in(database, SESSION, work));

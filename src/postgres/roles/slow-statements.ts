@@ -53,13 +53,16 @@ export class SlowStatements {
     if (begun?.failure === null && begun.text === text) {
       this.#begun.delete(key);
       // The plan may be from before it ended.
-      return { isPassing: true, message: "It was just carried out, and is looked at again." };
+      return {
+        isPassing: true,
+        message: "The statement has just finished, and its result is being checked.",
+      };
     }
     if (begun === undefined || (begun.failure !== undefined && begun.text !== text)) {
       const waits = "subscription" in subject || "slot" in subject;
       const wait = waits
         ? (WAITS[statement.kind] ?? "It waits for its publisher.")
-        : `PostgreSQL is still at a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
+        : `PostgreSQL is still running a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
       begun = { text, wait };
       this.#begun.set(key, begun);
       await this.#begin(begun, work, waits ? AWAITED_MS.waits : AWAITED_MS.works);

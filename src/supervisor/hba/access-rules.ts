@@ -53,7 +53,7 @@ export class AccessRules {
     // Written atomically by guacamole.
     this.#kept = (kept.ok ? (kept.value as Kept | null) : null) ?? none;
     if (!kept.ok) {
-      const taken = "no application is let in before the rules were given again";
+      const taken = "applications are refused until the member sends the pg_hba.conf rules again";
       options.log.warn("supervisor.file.damaged", { message: kept.error, taken });
       this.#kept = { ...none, inForce: NOBODY, problem: `${kept.error}: ${taken}` };
       this.#isOwed = true;
@@ -146,10 +146,10 @@ export class AccessRules {
 function whyNot(trial: AccessTrial): string | null {
   if (trial.kind === "good") return null;
   if (trial.kind === "untried")
-    return `the rules for connections could not be tried here, the old ones stay: ${trial.why}`;
+    return `the new pg_hba.conf rules could not be checked on this host, so the old ones stay in effect: ${trial.why}`;
   const [first] = trial.faults;
   const what = first === undefined ? "" : `: ${describeFault(first)}`;
-  return `PostgreSQL ${trial.version} does not take the rules for connections, the old ones stay${what}`;
+  return `PostgreSQL ${trial.version} rejects the new pg_hba.conf rules, so the old ones stay in effect${what}`;
 }
 
 function hashesOf({ hba, identMaps }: AccessLines): readonly string[] {

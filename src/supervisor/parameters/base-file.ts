@@ -48,7 +48,7 @@ export class BaseFile {
     const result = hasCopy
       ? "It uses the last version that it accepted"
       : "It may ignore reloads and would not start, so a failover may stall";
-    return `PostgreSQL rejects its configuration file: ${why}. ${result}`;
+    return `PostgreSQL rejects its postgresql.conf: ${why}. ${result}`;
   }
 
   /** Nothing tells of the repair of an included file, so a rejected text is read again and again. */

@@ -8,7 +8,7 @@ import type { PoolerConsole } from "./pooler-console.ts";
 
 type EndClients = (ids: readonly string[], why: string) => Promise<void>;
 
-const WHY = "their role has another mode";
+const WHY = "their role's pool mode has changed";
 
 export class ModeChange {
   readonly #console: PoolerConsole;

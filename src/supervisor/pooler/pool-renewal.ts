@@ -141,7 +141,7 @@ export class PoolRenewal {
       if (!this.isDue && left.every(({ isClosing, isLinked }) => isClosing && isLinked))
         return { ended: ids.size - left.length, left: left.length };
     }
-    throw new Error("PgBouncer has not given up its server connections yet: it may be paused");
+    throw new Error("PgBouncer has not closed its server connections yet: it may be paused");
   }
 
   /** For `role disconnect`. */

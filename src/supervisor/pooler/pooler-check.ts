@@ -51,7 +51,7 @@ const checkQuery = (fence: string) => `RESET ${READ_ONLY};
   FROM pg_catalog.pg_database
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
-const TAKES_NO_WRITES = "the server that it leads to is read-only";
+const TAKES_NO_WRITES = "the server that it connects to is read-only";
 /** PostgreSQL names the role in every language. A missing rule is no matter of the password. The other words are OpenSSL's. */
 const REFUSED = new RegExp(`^(?!.*pg_hba).*\\W${POOLER_ROLE}[^\\w.]|certificate|unknown ca`, "s");
 /** PgBouncer cuts a server's message short, but not before so many characters. */

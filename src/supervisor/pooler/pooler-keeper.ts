@@ -36,7 +36,8 @@ export interface PoolerKeeperOptions {
   readonly log: Log;
 }
 
-const READERS_ONLY = "it serves only readers, and gives writers no answer, so that they try another pooler";
+const READERS_ONLY =
+  "it serves only read-only clients, and does not respond to the others, so that they try another pooler";
 
 const TURN_MS = 1_000;
 /** A PgBouncer that ends again and again is started after twice the time before. */
@@ -142,7 +143,7 @@ export class PoolerKeeper {
   /** Null: PgBouncer does not run. @throws {Error} if it does, and is not steered now. */
   get renewal(): PoolRenewal | null {
     if (this.#steering === null && this.#process.running !== null)
-      throw new Error("PgBouncer runs, and its supervisor does not steer it yet");
+      throw new Error("PgBouncer runs, but the supervisor does not control it yet");
     return this.#steering?.renewal ?? null;
   }
 
@@ -388,7 +389,7 @@ export class PoolerKeeper {
 
   #crashed(lastWords: string): void {
     this.#counts.crashes += 1;
-    this.#startProblem = `PgBouncer has ended, and is started again: ${lastWords}`;
+    this.#startProblem = `PgBouncer has exited, and is being restarted: ${lastWords}`;
     this.#options.log.warn("supervisor.pooler.ended", { lastWords });
     this.#letGo();
     this.#delayStart();

@@ -59,7 +59,8 @@ export class PoolerProcess {
       const child = startDaemon([program, `./${INI_FILE}`], { output, directory, environment });
       giveOrdinaryPriority(child.pid);
       const started = childOf(child.pid);
-      if (started === null) throw new Error(`PgBouncer has ended at once: ${this.#lastWords(logFrom)}`);
+      if (started === null)
+        throw new Error(`PgBouncer exited right after its start: ${this.#lastWords(logFrom)}`);
       this.#watch(started, logFrom);
     } finally {
       closeSync(output);

@@ -182,7 +182,8 @@ export class PoolerSteering {
       const waitedMs = clock.nowMs() - beganAtMs;
       if (hasLeft && (links.length === 0 || waitedMs >= withinMs))
         return links.filter(({ role }) => role !== POOLER_ROLE).map(({ transaction }) => transaction);
-      if (waitedMs >= Math.max(withinMs, LEAVE_MS_MIN)) throw new Error("PgBouncer still leads there");
+      if (waitedMs >= Math.max(withinMs, LEAVE_MS_MIN))
+        throw new Error("PgBouncer still routes clients to that server");
       await clock.sleep(Math.max(POLL_MS, waitedMs / 50));
     }
     return [];
@@ -268,7 +269,7 @@ export class PoolerSteering {
     while ((await this.#console.isPaused()) !== isPaused) {
       // `pauseAtOnce` has come in between.
       if (!isPaused && pause.wanted !== null) return;
-      if (clock.nowMs() >= untilMs) throw new Error(`PgBouncer does not ${isPaused ? "pause" : "go on"}`);
+      if (clock.nowMs() >= untilMs) throw new Error(`PgBouncer does not ${isPaused ? "pause" : "resume"}`);
     }
     this.isPaused = isPaused;
     log.info(isPaused ? "supervisor.pooler.paused" : "supervisor.pooler.resumed", {});
@@ -313,7 +314,7 @@ export class PoolerSteering {
       // Before 1.25 a reload that has failed is answered like any other.
       this.#mark = await this.#console.mark();
     }
-    if (this.#mark !== mark) throw new Error(`PgBouncer has not taken its new settings: see ${logFile}`);
+    if (this.#mark !== mark) throw new Error(`PgBouncer has not loaded its new settings: see ${logFile}`);
     await this.#modes.afterReload(this.leads?.spec, settings.spec);
     if (this.leads?.primary.member !== settings.primary.member) {
       pause.endOwn();
@@ -413,7 +414,10 @@ export class PoolerSteering {
     const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
     const endIfDead = async (server: string): Promise<void> => {
       if (await takesConnections(server, clock)) return;
-      await this.#endLinks((at, name) => readers.has(name) && at === server, "their server does not answer");
+      await this.#endLinks(
+        (at, name) => readers.has(name) && at === server,
+        "their server is not responding",
+      );
     };
     for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
     this.strandedAtMs = null;

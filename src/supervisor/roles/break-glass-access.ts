@@ -60,7 +60,7 @@ export class BreakGlassAccess {
   /** Reads the grants of an earlier supervisor. */
   constructor(options: BreakGlassAccessOptions) {
     this.#options = options;
-    const taken = "nobody is let in for a while before the member says so again";
+    const taken = "break-glass logins are refused until the member sends the list of access again";
     // Written atomically by guacamole.
     this.#kept = readJsonOrWarn<readonly KeptGrant[]>(options.file, options.log, taken) ?? [];
   }

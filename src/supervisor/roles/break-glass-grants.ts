@@ -54,7 +54,7 @@ export function keptAfter(
         : { ...before, ...rest, untilMs: before.untilMs + (grant.durationMs - before.durationMs) };
     return isOver ? ended(next, "it was ended", clocks) : next;
   });
-  return [...named, ...left.map((grant) => ended(grant, "nothing is known of it any more", clocks))].map(
+  return [...named, ...left.map((grant) => ended(grant, "the cluster no longer lists it", clocks))].map(
     (grant) => judged(grant, clocks),
   );
 }

@@ -71,7 +71,7 @@ describeLife(
         await life.until("the budget is used up", async () => (await heldBy(life, APP.user)) >= 78);
         const last = through(life, m1, "SELECT 1");
         await life.until("status warns", async () =>
-          (await life.ask(primary, "status")).stdout.includes(wording("for-poolers-budget", "wait")),
+          (await life.ask(primary, "status")).stdout.includes(wording("for-poolers-budget", "waiting")),
         );
         // Two hosts may both take the last place.
         expect(await heldBy(life, APP.user)).toBeWithin(78, 80);

@@ -188,6 +188,16 @@ describe("PATCH /v1/parameters", () => {
     expect(of.tried).toEqual([]);
   });
 
+  test("names the parameter that resembles an unknown one, and advises no command that would fail", async () => {
+    const refuse = async (name: string) =>
+      read<ProblemDocument>(await change(world(), { cluster: { [name]: "1MB" } }));
+    const mistyped = await refuse("work_mme");
+    expect(mistyped.detail).toContain("'work_mem'");
+    expect(mistyped.hint).toContain("--all");
+    expect(mistyped.hint).not.toContain("work_mme");
+    expect((await refuse("some_library.work_mem")).detail).not.toContain("'work_mem'");
+  });
+
   test("names the allowed values of each wrong one, and repeats none", async () => {
     const problem = await read<ProblemDocument>(
       await change(world(), { cluster: { work_mem: "1kB", max_connections: "77s" } }),

@@ -78,7 +78,7 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
   expect((await rules()).length).toBe(3);
   const set = await guacamole(["hba", "set", "--file", file]);
   expect(set).toMatchObject({ code: 0 });
-  expect(set.out).toContain("in-force");
+  expect(set.out).toContain("applied");
   const line = ["hostssl", "sales", "bert", "10.0.0.0/8", "scram-sha-256"];
   expect(await guacamole(["hba", "add", ...line, "--before", "2", "--role", "standby"])).toMatchObject({
     code: 0,
