@@ -133,7 +133,7 @@ export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
     {
       code: "authority-changing",
       reporters: [],
-      text: `The cluster's certificate authority is being replaced, ${authorityPhase(change)}${who}`,
+      text: `The cluster's certificate authority is being replaced (phase: ${authorityPhase(change)})${who}`,
       hint: "'guacamole certificates show' shows each member. A member that stays down blocks the next step until it is removed.",
     },
   ];

@@ -33,8 +33,8 @@ describe("config", () => {
     const { code, out } = await guacamole(["config", "show", "work_mem"]);
     expect(code).toBe(0);
     expect(out.split("\n").slice(0, 2)).toEqual([
-      "PARAMETER  MEMBERS  CONFIGURED  BY  ACTIVE  FROM",
-      "work_mem   all      -               4MB     default",
+      "PARAMETER  MEMBERS  CONFIGURED  FOR  ACTIVE  SOURCE",
+      "work_mem   all      -                4MB     default",
     ]);
     expect(out).toContain(
       [RANGE, wording("takes-effect-at-once"), wording("scope-changes-it", "operator")].join("; "),
