@@ -2,7 +2,7 @@
 
 import type { Clock } from "../base/clock.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
+import type { Log, LogFields } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Command, Outcome } from "../cluster/command.ts";
 import type {
@@ -16,7 +16,7 @@ import type {
 } from "../cluster/consensus.ts";
 import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { ClusterState } from "../cluster/state.ts";
+import { type ClusterState, memberName } from "../cluster/state.ts";
 import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerProof } from "../peer/transport-options.ts";
 import { withParts } from "./state-parts.ts";
@@ -60,6 +60,8 @@ export interface MemberConsensus extends Consensus {
   setAddresses(addresses: KnownAddresses): void;
   /** Members of the clusters that this one was recovered from, which this member hears. */
   readonly formerMembers: readonly HeardFormer[];
+  /** The newest event that was stored here before this process heard from any other member. 0: there was none. */
+  readonly eventIdAtStart: number;
 }
 
 /** The worker could not start. The message says why, and what to do. */
@@ -93,6 +95,7 @@ const CLOSE_DEADLINE_MS = 3000;
 
 class ConsensusClient implements MemberConsensus {
   formerMembers: readonly HeardFormer[] = [];
+  eventIdAtStart = 0;
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
   /** With whether each hears moves. */
@@ -308,16 +311,24 @@ class ConsensusClient implements MemberConsensus {
     }
   }
 
+  /** The worker knows members by their ids, and the log's reader by their names. */
+  #withName(fields: LogFields = {}): LogFields {
+    const id = fields["peerId"] ?? fields["leaderId"] ?? fields["memberId"] ?? fields["to"] ?? fields["from"];
+    if (typeof id !== "string") return fields;
+    return { peer: this.#state === null ? id : memberName(this.#state, id as MemberId), ...fields };
+  }
+
   #receive(message: FromWorker): void {
     if (this.#isEnded) return;
     switch (message.type) {
       case "log":
-        this.#options.log[message.level](message.event, message.fields);
+        this.#options.log[message.level](message.event, this.#withName(message.fields));
         return;
       case "failed":
         this.#started.reject(new ConsensusStartError(message.message));
         return;
       case "listening":
+        this.eventIdAtStart = message.lastEventId;
         this.#options.log.info("peer.listening", { listen: this.#options.listen, port: message.port });
         return;
       case "fatal":

@@ -180,7 +180,7 @@ export class ConsensusWorker {
   /** Opens the peer port and starts to take part. Rejects if the port cannot be used. */
   async run(): Promise<void> {
     const port = await this.#transport.listen();
-    this.#ports.post({ type: "listening", port });
+    this.#ports.post({ type: "listening", port, lastEventId: this.#store.lastEventId });
     this.#connectPeers();
     void this.#formers.look();
     this.#guard(() => {

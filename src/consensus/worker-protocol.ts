@@ -81,7 +81,7 @@ export type FromWorker =
   /** The worker could not start, and nothing runs. */
   | { readonly type: "failed"; readonly message: string }
   /** The peer port is open. */
-  | { readonly type: "listening"; readonly port: number }
+  | { readonly type: "listening"; readonly port: number; readonly lastEventId: number }
   /** The changed parts of the cluster state. */
   | { readonly type: "state"; readonly parts: StateParts; readonly appliedIndex: LogIndex }
   | { readonly type: "raft"; readonly raft: RaftStatus; readonly appliedIndex: LogIndex }

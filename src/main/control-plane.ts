@@ -42,6 +42,7 @@ import type { MemberConfig } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { keysInData } from "./config/paths-in-data.ts";
 import { Hooks } from "./failover/hooks.ts";
+import { EventLog } from "./history/event-log.ts";
 import { apiTls } from "./identity/api-certificate.ts";
 import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
@@ -250,6 +251,7 @@ async function startLoops(
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
     ...declared.loops,
+    new EventLog({ ...self, eventIdAtStart: consensus.eventIdAtStart }),
     trusting,
     addresses,
     certificates,

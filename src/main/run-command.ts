@@ -12,6 +12,7 @@ import { keepingServer } from "./members/former-supervisor.ts";
 import { rememberingLog } from "./monitoring/recent-log.ts";
 import { giveBackWhenQuiet } from "./process/give-back.ts";
 import { openLog } from "./process/open-log.ts";
+import { readableLog } from "./process/readable-log.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 import { systemClock } from "./process/system-clock.ts";
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "./this-process.ts";
@@ -23,14 +24,15 @@ export async function run({ configPath }: RunOptions): Promise<number> {
   const inFile = load();
   const config = inFile.ok ? keepingServer(inFile.value, load) : inFile;
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
-  const log = rememberingLog(openLog({ member: config.value.name }), systemClock);
+  const remembering = rememberingLog(openLog({ member: config.value.name }), systemClock);
+  const log = readableLog(remembering);
   for (const warning of config.value.warnings) log.warn("config.warning", { warning });
   const { env: environment, pid: processId } = process;
   const serviceManager = new ServiceManager({ environment, processId, clock: systemClock, log });
   const member = new MemberProcess({
     config: config.value,
     configPath,
-    recentLog: log.recent,
+    recentLog: remembering.recent,
     selfCommand: selfCommand(),
     environment,
     version: VERSION,

@@ -84,6 +84,11 @@ export class SqliteLogStore implements LogStore {
     return this.#at.applied;
   }
 
+  /** 0: there is no event yet. */
+  get lastEventId(): number {
+    return this.#machine.lastEventId;
+  }
+
   /** The number of open sessions, for people. */
   get sessionCount(): number {
     return this.#machine.sessionCount;

@@ -78,6 +78,10 @@ export class StateMachine {
     return this.#state;
   }
 
+  get lastEventId(): number {
+    return this.#lastEventId;
+  }
+
   get sessionCount(): number {
     return this.#sessions.count;
   }

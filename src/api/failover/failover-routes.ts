@@ -140,7 +140,7 @@ function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
   return lossOffer === null ? problem : new ApiProblem({ ...problem.parts, lossOffer });
 }
 
-function describeFailover(state: ClusterState, record: FailoverRecord): FailoverDocument {
+export function describeFailover(state: ClusterState, record: FailoverRecord): FailoverDocument {
   const { atMs, positions, phases, passedOver, evidence, lost, ...rest } = record;
   return {
     ...rest,

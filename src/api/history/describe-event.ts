@@ -17,8 +17,14 @@ export function describeEvent(event: StoredEvent): EventDocument {
 
 /** The event as a sentence. An event that an older release stored has its own. */
 export function eventText({ name, message, fields }: ClusterEvent): string {
-  return message ?? lookUp<string>(EVENT_SENTENCES, name, fields) ?? codeText(name, fields);
+  const by = AUTHORS.get(fields["by"]);
+  const worded = by === undefined ? fields : { ...fields, by };
+  return message ?? lookUp<string>(EVENT_SENTENCES, name, worded) ?? codeText(name, fields);
 }
+
+const AUTHORS = new Map<unknown, string>(
+  Object.entries({ local: "a user on the local socket", leader: "guacamole" }),
+);
 
 function shownFields({ name, message }: ClusterEvent, fields: Fields): Fields {
   return message === undefined ? { ...fields, ...lookUp<Fields>(FIELDS_IN_WORDS, name, fields) } : fields;

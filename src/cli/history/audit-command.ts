@@ -92,12 +92,12 @@ function renderRecords(records: readonly AuditRecordDocument[]): string {
 function renderRecord(record: AuditRecordDocument): string {
   const { at, by, byName, address, request, reason, outcome, status, code, why, values, untold } = record;
   const { named = [] } = record;
-  const who = byName ?? by ?? "nobody known";
+  const who = byName ?? by ?? "an unidentified client";
   const head = [
     at,
     (outcome === "refused" ? `${status ?? "-"} ${code}` : outcome).padEnd(24),
     request,
-    `by ${who}`,
+    by === "local" ? "through the local socket" : `by ${who}`,
     ...(address === null ? [] : [`from ${address}`]),
     ...(reason === null ? [] : [`because: ${reason}`]),
     ...(why === null ? [] : [`(${why})`]),

@@ -150,7 +150,7 @@ function tell(entry: Entry): Told {
       const { generation, changes, by, byName, reason } = entry.version;
       const summary = (
         <>
-          {changes.length === 0 ? "The first that is stored" : changes[0]?.path}
+          {changes.length === 0 ? "The oldest stored version" : changes[0]?.path}
           {changes.length > 1 && `, and ${changes.length - 1} more`}. By <bdi>{byName ?? by}</bdi>
           {reason === null ? "." : ": "}
           <bdi>{reason}</bdi>
@@ -179,7 +179,7 @@ function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
         : "warn";
   const summary = (
     <>
-      {isOver ? `Writes paused for ${renderPause(failover)}. ` : "No commit was seen after it. "}
+      {isOver ? `Downtime: ${renderPause(failover)}. ` : "Writes were not seen to resume. "}
       {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No synchronous commit was lost. "}
       {isOver && renderLost(failover).map((sentence) => `${sentence} `)}
       {by !== "leader" && (

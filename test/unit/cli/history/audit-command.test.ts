@@ -32,7 +32,7 @@ test("the audit trail is printed for people, with old and new values", async () 
   expect(code).toBe(0);
   const [change = "", values = "", refusal = ""] = out.split("\n");
   expect(change).toContain("changed");
-  expect(change).toContain("POST /v1/pause  by local");
+  expect(change).toContain(`POST /v1/pause  ${wording("audit-through-local-socket")}`);
   expect(values).toStartWith("    pauses[0]: - -> {");
   expect(refusal).toContain("409 paused-already");
 });
