@@ -36,7 +36,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.inline("install -d -o postgres -m 700 /srv/rehearsals", m2);
     const changedAt = () => m2.succeed("stat", "--format=%y", "/srv/rehearsals");
     const before = await changedAt();
-    expect(await rehearse()).toContain(wording("operation-words-succeeded", "rehearsal"));
+    expect(await rehearse()).toContain(wording("operation-words-succeeded", "restore test"));
     expect(await changedAt()).not.toBe(before);
     expect(await m2.succeed("ls", "-A", "/srv/rehearsals")).toBe("");
   });

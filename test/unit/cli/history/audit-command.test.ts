@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { AuditRecordDocument } from "../../../../src/api/history/event-documents.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import type { Fake } from "../../api/fixture.ts";
 import { stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
