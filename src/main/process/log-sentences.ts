@@ -7,6 +7,9 @@ const SENTENCES = Object.entries({
   "(consensus.fa.*|fatal|start-failed|raft.removed|disk.(full|room)|undecided|not-drained)": "{message}",
   "wal-directory.not-kept": "{message}",
   "member.stopping": "guacamole is stopping on this host.",
+  "peer.listening": "Listening for other members on {listen}.",
+  "audit.change": "A client has made a change: {request}.",
+  "audit.refused": "A client's request was refused: {request}.",
   "peer.connected": "Connected to the member {peer}.",
   "peer.unreachable": "Cannot reach guacamole on the member {peer} at {address}.",
   "(peer|certificate|link)[.-](refused|malformed)": "A connection to this member was refused or dropped.",
@@ -41,6 +44,7 @@ const SENTENCES = Object.entries({
   "alter-system.undone": "ALTER SYSTEM was undone for {names}. Use 'guacamole config set'.",
   "alter-system.left": "ALTER SYSTEM overrides the cluster's settings on this host: {names}.",
   rewritten: "A file that guacamole manages was edited manually, and has been rewritten.",
+  "control-data.unreadable": "PostgreSQL's control file could not be read.",
   "file.damaged": "One of guacamole's own files is damaged.",
   "watchdog.(unusable|not-.*)": "The watchdog device could not be used.",
   "supervisor.(started|connected|listening)":

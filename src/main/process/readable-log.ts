@@ -2,8 +2,9 @@
 import type { Log, LogFields } from "../../base/log.ts";
 import { sentenceOf } from "./log-sentences.ts";
 
-/** These lines only repeat what the lines beside them say. */
+/** These events, and decisions with these reasons, only repeat what the lines beside them say. */
 const CHATTER = /^(member\.acted|raft\.timing-changed)$/;
+const BOOKKEEPING = /^(history-told|operation-(progress|done)|cohort-settl(ing|ed)|promotion-seen)$/;
 /** Failures are known by their names. Each line of the audit trail and of a hook is a record of its own. */
 const FAILURE = /^(?!audit\.|hook\.).*[.-](not-.*|failed|refused|unknown|unreadable|problem)$/;
 /** A failure has ended once it has not been repeated for so long. */
@@ -17,7 +18,8 @@ export function readableLog(log: Log): Log {
       const text = sentenceOf(event, fields);
       const key = FAILURE.test(event) ? [event, ...Object.values(fields)].join("\n") : null;
       const before = key === null ? undefined : failures.get(key);
-      if (before === undefined) log[CHATTER.test(event) ? "debug" : level](event, { text, ...fields });
+      const isChatter = CHATTER.test(event) || BOOKKEEPING.test(String(fields["reason"]));
+      if (before === undefined) log[isChatter ? "debug" : level](event, { text, ...fields });
       if (key === null) return;
       const repeats = before === undefined ? 0 : before.repeats + 1;
       const end = () => {
