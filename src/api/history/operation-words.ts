@@ -16,7 +16,8 @@ const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
 /** The name of an operation in a sentence. */
 export function nameOfOperation({ kind }: { readonly kind: string }): string {
   // The rules store their own names for these two in refusals, so those cannot change.
-  if (kind === "rehearsal" || kind === "handover") return kind === "handover" ? "site switchover" : "restore test";
+  if (kind === "rehearsal" || kind === "handover")
+    return kind === "handover" ? "site switchover" : "restore test";
   return Object.entries(OPERATIONS).find(([known]) => known === kind)?.[1].name ?? kind;
 }
 

@@ -102,10 +102,13 @@ const SENTENCES = Object.entries({
   "kubernetes.(.*not-.*|spec-notices)": "A Kubernetes Service or the chart's settings need attention.",
   "loop.failed": "The background task '{loop}' failed, and is retried.",
   "loop.recovered": "The background task '{loop}' works again.",
-  "(not-removed|not-trimmed|(spare|file)-left|retention.failed)": "Files that are no longer needed could not be removed.",
+  "(not-removed|not-trimmed|(spare|file)-left|retention.failed)":
+    "Files that are no longer needed could not be removed.",
   "not-(kept|noted|synced|written|linked)": "guacamole could not save one of its own records.",
-  "(unknown|unreadable|unasked|unseen|not-(asked|read|watched|checked|measured|verified))": "A routine check could not be made.",
-  "(failed|invalid|malformed|dropped|lost|record-left|problem|not-.*)": "A step of guacamole's own work failed.",
+  "(unknown|unreadable|unasked|unseen|not-(asked|read|watched|checked|measured|verified))":
+    "A routine check could not be made.",
+  "(failed|invalid|malformed|dropped|lost|record-left|problem|not-.*)":
+    "A step of guacamole's own work failed.",
 }).map(([pattern, sentence]) => ({ pattern: new RegExp(`${pattern}$`), sentence }));
 
 /** Undefined: the line is a routine step, whose name says enough. */

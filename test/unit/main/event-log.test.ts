@@ -35,7 +35,8 @@ function started(clock: CountingClock, eventIdAtStart: number, record: FailoverR
     { id: 2, atMs, name: "primary.promoted", fields: { epoch: 2, member: "m2", timeline: 3 } },
   );
   const lines: LogFields[] = [];
-  const at = (level: string) => (event: string, fields?: LogFields) => void lines.push({ level, event, ...fields });
+  const at = (level: string) => (event: string, fields?: LogFields) =>
+    void lines.push({ level, event, ...fields });
   const log = { error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") };
   const loop = new EventLog({ ...cluster.watcher("m3"), log, eventIdAtStart });
   /** The lines of one turn. */
@@ -68,7 +69,12 @@ test.each([
   using clock = new CountingClock(NOW_MS);
   const { cluster, turn } = started(clock, eventIdAtStart, WRITABLE);
   expect(await turn()).toEqual([]);
-  cluster.events.push({ id: 3, atMs: clock.wallMs(), name: "failover.paused", fields: { by: "ann", reason: "x" } });
+  cluster.events.push({
+    id: 3,
+    atMs: clock.wallMs(),
+    name: "failover.paused",
+    fields: { by: "ann", reason: "x" },
+  });
   expect(await turn()).toMatchObject([{ level: "warn", name: "failover.paused" }]);
   expect(await turn()).toEqual([]);
 });

@@ -7,16 +7,24 @@ import { readTypeScript } from "../../support/source-tree.ts";
 
 function opened() {
   const lines: LogFields[] = [];
-  const at = (level: string) => (event: string, fields?: LogFields) => void lines.push({ level, event, ...fields });
-  return { lines, log: readableLog({ error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") }) };
+  const at = (level: string) => (event: string, fields?: LogFields) =>
+    void lines.push({ level, event, ...fields });
+  return {
+    lines,
+    log: readableLog({ error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") }),
+  };
 }
 
 test("every warning and error in the sources has a sentence", () => {
   const calls = readTypeScript("src").flatMap(({ text }) => [
-    ...text.matchAll(/(?:log\.(?:warn|error)\(\s*|failureEvent = )"([^"]+)"(?:, \{\s*(text|warning|remark)\b)?/g),
+    ...text.matchAll(
+      /(?:log\.(?:warn|error)\(\s*|failureEvent = )"([^"]+)"(?:, \{\s*(text|warning|remark)\b)?/g,
+    ),
   ]);
   expect(calls.length).toBeGreaterThan(150);
-  const without = calls.filter(([, event = "", own]) => own === undefined && sentenceOf(event, {}) === undefined);
+  const without = calls.filter(
+    ([, event = "", own]) => own === undefined && sentenceOf(event, {}) === undefined,
+  );
   expect(without.map(([, event]) => event)).toEqual([]);
 });
 
@@ -40,7 +48,9 @@ test("a failure that repeats is logged when it begins and when it has ended", as
   log.info(event, { problem: "timeout" });
   expect(lines.map(({ problem }) => problem)).toEqual(["refused", "timeout"]);
   await clock.pass(61_000);
-  expect(lines.slice(2)).toMatchObject([{ event: "log.repeats-ended", of: event, problem: "refused", repeats: 49 }]);
+  expect(lines.slice(2)).toMatchObject([
+    { event: "log.repeats-ended", of: event, problem: "refused", repeats: 49 },
+  ]);
   log.info(event, { problem: "refused" });
   expect(lines).toHaveLength(4);
 });
