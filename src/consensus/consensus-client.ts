@@ -183,7 +183,7 @@ class ConsensusClient implements MemberConsensus {
     if (this.#isEnded)
       return Promise.resolve({ kind: "not-proposed", reason: "this member is shutting down" });
     if (this.#requests.size >= REQUESTS_MAX) {
-      return Promise.resolve({ kind: "overloaded", reason: "too many questions wait for consensus already" });
+      return Promise.resolve({ kind: "overloaded", reason: "too many requests are waiting for Raft" });
     }
     return new Promise((resolve) => {
       const requestId = this.#ask((message) => {
@@ -430,7 +430,7 @@ class ConsensusClient implements MemberConsensus {
     if (this.#isEnded) return "this member is shutting down";
     return this.#requests.size < REQUESTS_MAX
       ? null
-      : "overloaded: too many questions wait for consensus already";
+      : "overloaded: too many requests are already waiting for Raft";
   }
 
   #ask(resolve: (message: FromWorker) => void): RequestId {

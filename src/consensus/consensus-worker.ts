@@ -21,7 +21,7 @@ import { commandReply } from "../store/command-reply.ts";
 import { openDatabase } from "../store/database.ts";
 import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
-import { DiskFullError, StoreError } from "../store/store-error.ts";
+import { DiskFullError, REJOIN, StoreError } from "../store/store-error.ts";
 import { FormerWatch } from "./former-watch.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
@@ -580,7 +580,7 @@ export class ConsensusWorker {
   }
 
   #endDiverged(index: LogIndex): void {
-    const message = `the cluster state on this member differs from the majority's (at entry ${index}), so it stops. Remove it from the cluster, and let the host join as a new member with an empty data-dir`;
+    const message = `the cluster state on this member differs from the majority's (at Raft log entry ${index}), so guacamole stops here. To recover, ${REJOIN}`;
     this.#fail(EXIT_DIVERGED, message, null);
   }
 
@@ -616,7 +616,7 @@ export class ConsensusWorker {
       return step();
     } catch (error) {
       if (error instanceof EndedError) throw error;
-      this.#fail(EXIT_CONSENSUS_BROKEN, `consensus cannot go on: ${messageOf(error)}`, error);
+      this.#fail(EXIT_CONSENSUS_BROKEN, `Raft cannot continue: ${messageOf(error)}`, error);
       throw new EndedError("this member has ended");
     }
   }

@@ -6,13 +6,13 @@ type Answer = ReturnType<RaftNode["changeConfig"]>;
 type Refusal = Extract<Answer, { readonly ok: false }>["reason"];
 
 const SENTENCES: Readonly<Record<Refusal, string>> = {
-  "not-leader": "this member is not the leader",
-  transferring: "the leader is being changed",
-  "not-ready": "the leader is new and has not committed anything yet",
+  "not-leader": "this member is not the Raft leader",
+  transferring: "the Raft leadership is being transferred",
+  "not-ready": "the Raft leader is new and has not committed anything yet",
   "config-pending": "the previous change is not committed yet",
   "no-voters": "no voter would be left",
   "too-many-voters": "there would be too many voters",
-  "not-caught-up": "the new voter has not caught up yet: it receives the log as a learner first",
+  "not-caught-up": "the new voter has not caught up yet: it receives the Raft log as a learner first",
   "quorum-unreachable": "too few of the new voters answer: start them first",
 };
 

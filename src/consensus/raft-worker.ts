@@ -64,7 +64,7 @@ function hear(data: ToWorker): void {
 }
 
 process.on("unhandledRejection", (error: unknown) => {
-  const message = `consensus cannot go on: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`;
+  const message = `Raft cannot continue: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`;
   post({ type: "fatal", exitCode: EXIT_CONSENSUS_BROKEN, message });
   killProcess();
 });

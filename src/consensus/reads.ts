@@ -53,14 +53,14 @@ export class Reads {
   /** Calls `done` once, within `deadlineMs`. */
   add(deadlineMs: number, done: (result: BarrierResult) => void): void {
     if (this.#open.size >= this.#countMax) {
-      done({ kind: "unknown", reason: `overloaded: ${this.#open.size} reads of this member wait already` });
+      done({ kind: "unknown", reason: `overloaded: ${this.#open.size} reads are waiting on this member` });
       return;
     }
     const read: Read = {
       done,
       deadline: setTimeout(() => this.#finish(read, { kind: "unknown", reason: read.reason }), deadlineMs),
       index: null,
-      reason: "no leader is known",
+      reason: "no Raft leader is known",
     };
     this.#open.add(read);
     this.#waiting.add(read);
@@ -70,7 +70,7 @@ export class Reads {
   /** For another member, if this one leads. Rejects if it cannot tell. */
   async indexForOther(): Promise<LogIndex> {
     const index = await this.#readHere();
-    if (index === null) throw new Error("the leadership was lost: ask again");
+    if (index === null) throw new Error("the Raft leader changed: try again");
     return index;
   }
 
@@ -97,7 +97,7 @@ export class Reads {
     }
     const leader = this.#ports.leader();
     if (this.#asking !== null && leader !== undefined && leader !== this.#asking.leader)
-      this.#askAgain(this.#asking.reads, "the leader changed");
+      this.#askAgain(this.#asking.reads, "the Raft leader changed");
     this.#ask();
   }
 
@@ -125,7 +125,7 @@ export class Reads {
     question.then(
       (index) => {
         if (this.#asking !== asking) return;
-        if (index === null) this.#askAgain(reads, "the leadership was lost");
+        if (index === null) this.#askAgain(reads, "the Raft leadership was lost");
         else this.#known(reads, index);
       },
       (error: unknown) => {

@@ -70,11 +70,11 @@ export function whyRemoved(databasePath: string): string | null {
 }
 
 export function replacementMessage({ by, address, recoveredAt }: Replacement, databasePath: string): string {
-  return `this member's cluster was replaced by a recovery at ${recoveredAt} (cluster ${by}, heard from ${address}), so PostgreSQL is stopped here. Its data is kept. To use this host in the recovered cluster, run 'guacamole member add' there, empty ${dirname(databasePath)} here (not PostgreSQL's data), start guacamole, and run the 'guacamole join' command that was printed: commits that only this host has are rewound then. To go on with the old cluster instead, stop the recovered one for good, delete ${pathOf(databasePath)} on each old member, and start guacamole`;
+  return `this member's cluster was replaced by a recovery at ${recoveredAt} (cluster ${by}, reported by ${address}), so PostgreSQL is stopped here. Its data is kept. To use this host in the recovered cluster, run 'guacamole member add' there, empty ${dirname(databasePath)} here (not PostgreSQL's data), start guacamole, and run the 'guacamole join' command that was printed: commits that only this host has are rewound then. To go on with the old cluster instead, stop the recovered one for good, delete ${pathOf(databasePath)} on each old member, and start guacamole`;
 }
 
 export function removalMessage(index: number, dataDirectory: string): string {
-  return `this member was removed from its cluster (at log entry ${index}). To use this host again, empty ${dataDirectory} and join as a new member`;
+  return `this member was removed from its cluster (at Raft log entry ${index}). To use this host again, empty ${dataDirectory} and join as a new member with the command that 'guacamole member add' prints on another member`;
 }
 
 /** Why a host that was copied, or set back to a snapshot, takes no part. */
@@ -83,6 +83,6 @@ export function otherDiskMessage(
   { name, dataDirectory }: { readonly name: string; readonly dataDirectory: string },
 ): string {
   return hadIndex === null
-    ? `${name} already runs on another host, and this host is a copy of it, so PostgreSQL is stopped here. To use it as a new member, empty ${dataDirectory}, change 'name' in guacamole.toml, and join`
-    : `this host was set back to an older state, by a snapshot or a backup: ${name} has lost log entries that it had confirmed to the others (up to entry ${hadIndex}). To use this host again, run 'guacamole member replace ${name}' on another member, empty ${dataDirectory} here, and run the 'guacamole join' command that it prints`;
+    ? `${name} already runs on another host, and this host is a copy of it, so PostgreSQL is stopped here. To use it as a new member, empty ${dataDirectory}, change 'name' in guacamole.toml, and join with the command that 'guacamole member add' prints on another member`
+    : `this host was restored from a snapshot or an older copy: ${name} has lost Raft log entries that it had acknowledged to the others (up to entry ${hadIndex}). To use this host again, run 'guacamole member replace ${name}' on another member, empty ${dataDirectory} here, and run the 'guacamole join' command that it prints`;
 }

@@ -104,11 +104,11 @@ export function makeReads(core: WorkerCore): Reads {
     readHere: (id) => {
       const answer = core.orFail(() => core.node().readIndex(id));
       core.planTurn();
-      return answer.ok ? null : `the leader cannot confirm the current state (${answer.reason})`;
+      return answer.ok ? null : `the Raft leader cannot confirm the current state (${answer.reason})`;
     },
     readThere: async (leader, deadlineMs) => {
       const index = parseIndex(await core.transport.call(leader, READ_INDEX_METHOD, null, deadlineMs));
-      if (index === null) throw new Error("the leader did not answer");
+      if (index === null) throw new Error("the Raft leader did not answer");
       return index;
     },
   });

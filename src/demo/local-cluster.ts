@@ -243,7 +243,7 @@ export class LocalCluster {
       if (await condition()) return;
       await clock.sleep(POLL_MS);
     }
-    throw new Error(`waited ${deadlineMs} ms in vain until ${what}`);
+    throw new Error(`timed out after ${deadlineMs / 1_000} s of waiting until ${what}`);
   }
 
   postmasterPid(member: LocalMember): number | null {

@@ -39,7 +39,7 @@ export async function switchOverPooled({
 }: Stage): Promise<PooledSwitchover> {
   const from = await primary();
   await cluster.chooseTransactionPooling(from);
-  say("the demo chooses transaction pooling, which its driver bears: docs/pooler.md names those that do not");
+  say("the demo uses transaction pooling; docs/pooler.md lists the drivers that do not support it");
   const login = { username: NAME, password: randomBytes(18).toString("hex"), database: NAME };
   await createLedgerDatabase({ socketDirectory: from.socketDirectory, port: from.postgresPort, ...login });
   const pooler = { name: from.name, host: from.host.address, port: from.poolerPort ?? 0 };
@@ -55,7 +55,7 @@ export async function switchOverPooled({
     await clients.prepare();
     clients.start();
     await write();
-    say(`${CLIENTS} clients write through the pooler of ${from.name}, which now hands over in a switchover`);
+    say(`${CLIENTS} clients write through the pooler of ${from.name}, the primary; a switchover begins`);
     await cluster.switchover(from);
     await write();
     await clients.stop();

@@ -40,7 +40,7 @@ export function makeReachablePlace(
     flaws.push(`${parent}: ${made.flaw}`);
   }
   throw new Error(
-    `no directory for temporary files will do (${flaws.join("; ")}); set TMPDIR to one that does`,
+    `no directory for temporary files is usable (${flaws.join("; ")}); set TMPDIR to another one`,
   );
 }
 
@@ -60,7 +60,7 @@ function tryPlace(
   chmodSync(place, 0o755);
   if (succeedsAs(user, ["test", "-x", place])) return { place };
   rmSync(place, { recursive: true });
-  return { flaw: `closed to the user '${user.name}', who runs PostgreSQL` };
+  return { flaw: `not accessible to the user '${user.name}', who runs PostgreSQL` };
 }
 
 /** The program of `command` in a place where `user` can run it: the original, or a copy in `place`. */

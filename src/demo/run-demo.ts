@@ -161,7 +161,7 @@ class Demo {
     await Promise.all(this.#cluster.members.map((member) => this.#cluster.start(member)));
     this.say("three members run; PostgreSQL is not touched before 'init'");
     this.#token = await this.#cluster.form("demo", { requireTls: true });
-    this.say("m1 formed a control plane, m2 and m3 joined it");
+    this.say("m1 formed the cluster, and m2 and m3 joined it");
     let phase = "";
     await this.#cluster.initialize((operation) => {
       this.#stopIfInterrupted();
@@ -170,7 +170,7 @@ class Demo {
     });
     await this.#waitUntilWhole("every member streams");
     this.say(
-      `nothing to a healthy cluster in ${((this.#ports.clock.nowMs() - begunAtMs) / 1000).toFixed(1)} s`,
+      `from nothing to a healthy cluster in ${((this.#ports.clock.nowMs() - begunAtMs) / 1000).toFixed(1)} s`,
     );
   }
 
@@ -223,13 +223,13 @@ class Demo {
     await kill(primary);
     this.#headline = `${primary.name} was killed`;
     let successor = "";
-    await this.#until("another member takes writes", FAILOVER_MS_MAX, (seen) => {
+    await this.#until("another member accepts writes", FAILOVER_MS_MAX, (seen) => {
       successor = seen.reign?.primary ?? "";
       return successor !== primary.name && seen.isWritable && this.#hasWrittenSince(killedAtMs + 1);
     });
     await clock.sleep(200);
     const gapMs = Math.round(this.#ledger?.longestSilenceMs(killedAtMs - 20, clock.nowMs()) ?? 0);
-    this.say(`${successor} is the primary; writes stood still for ${gapMs} ms`);
+    this.say(`${successor} is the primary; writes were unavailable for ${gapMs} ms`);
     if (primary.process === null) {
       this.say(`${primary.name} starts again, as after a reboot`);
       await this.#cluster.start(primary);
@@ -306,7 +306,7 @@ class Demo {
   #summary(acknowledged: number, lost: number, isWhole: boolean): string {
     const stories = this.#failures.map(
       ({ title, from, to, gapMs }) =>
-        `  ${from}: ${title}\n      ${to} took over; writes stood still for ${gapMs} ms; ${from} rejoined by itself`,
+        `  ${from}: ${title}\n      ${to} took over; writes were unavailable for ${gapMs} ms; ${from} rejoined by itself`,
     );
     const unknown = this.#ledger?.unknownCount ?? 0;
     return [

@@ -329,7 +329,7 @@ async function openConsensus(
   if (featureLevel <= FEATURE_LEVEL) return consensus;
   await consensus.close();
   throw new CannotStart(
-    `this cluster needs feature level ${featureLevel}, and release ${version} has ${FEATURE_LEVEL}: install the newer release that this host ran before`,
+    `this cluster needs feature level ${featureLevel}, but guacamole ${version} supports only ${FEATURE_LEVEL}: install the newer release that this host ran before`,
   );
 }
 

@@ -26,6 +26,7 @@ import { desiredParameters, restoreCommandOf } from "../cluster/parameters/param
 import { NONE_ENDED } from "../cluster/pooler/renewal.ts";
 import { BY_LIBRARY } from "../cluster/site/archive-place.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
+import { memberName } from "../cluster/state.ts";
 import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
@@ -73,7 +74,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     if (tool === null) {
       if (isNew)
         throw new Error(
-          "its configuration names no directory for backups (postgres.backup-dir), and no other tool (backup.tool)",
+          "its guacamole.toml sets neither a backup directory (postgres.backup-dir) nor a backup tool (backup.tool)",
         );
       return null;
     }
@@ -271,7 +272,7 @@ export function askFrom(self: CalledMember): Ask {
         answer(answerField === undefined ? sent : trusted<Record<string, unknown>>(sent)[answerField]),
       );
     } catch (error) {
-      return err(messageOf(error));
+      return err(messageOf(error).replaceAll(memberId, memberName(self.consensus.state, memberId)));
     }
   };
 }

@@ -56,7 +56,7 @@ import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 /** A turn of the member's loop that takes longer than this means that the process hangs. */
 const STALLED_MS = 30_000;
 const PEER_PORT_HINT =
-  "Nothing was changed. Stop the program that uses it, or give [peer] listen in guacamole.toml (GUACAMOLE_PEER_LISTEN) another port and restart.";
+  "Nothing was changed. Stop the program that uses it, or set another port as [peer] listen in guacamole.toml (GUACAMOLE_PEER_LISTEN) and restart guacamole.";
 
 export class MemberProcess {
   readonly #options: MemberProcessOptions;
@@ -275,7 +275,7 @@ export class MemberProcess {
     const command = `guacamole form --name ${request.clusterName}${request.requiresTls ? " --require-tls" : ""}`;
     const makeMembership = () => formCluster(this.#options, request);
     const afterRestart =
-      "the cluster exists then, 'guacamole token create NAME --scope admin' makes its token";
+      "the cluster exists afterwards, create its admin token with 'guacamole token create NAME --scope admin'";
     return this.#enrolment.enrol({ command, key: command, afterRestart, makeMembership });
   }
 
@@ -283,7 +283,7 @@ export class MemberProcess {
     return this.#enrolment.enrol({
       command: `guacamole join ${request.address}`,
       key: JSON.stringify([request.token, request.expectedName]),
-      afterRestart: `the token is refused then, 'guacamole member replace ${this.#options.config.name}' on another host prints a new one`,
+      afterRestart: `the join token is refused afterwards, 'guacamole member replace ${this.#options.config.name}' on another host prints a new one`,
       makeMembership: () => joinCluster(this.#options, request),
     });
   }

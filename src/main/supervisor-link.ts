@@ -58,7 +58,7 @@ const START_DEADLINE_MS = 10_000;
 /** It includes the wait for a good moment. */
 const REPLACE_DEADLINE_MS = 30_000;
 const KNOWS_NO_SITES =
-  "its supervisor runs an older release, which cannot follow a server outside the cluster: 'guacamole status' says how it is replaced";
+  "its supervisor runs an older release, which cannot replicate from a server outside the cluster: 'guacamole status' shows how to replace the supervisor";
 
 function isAboutOutside(request: SupervisorRequest): boolean {
   if (request.kind === "configure") return request.settings.upstream?.outside !== undefined;
@@ -280,7 +280,7 @@ export class SupervisorLink implements SupervisorPort {
   async #install(client: SupervisorClient, own: OwnTls = {}): Promise<Answered<"install-certificates">> {
     const tls = this.#options.tls();
     const installed = await client.request({ kind: "install-certificates", ...tls, own });
-    if (!installed.ok) throw new Error(`the supervisor did not take the certificates: ${installed.message}`);
+    if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
     // A supervisor of an older release stores the lists, but refuses nobody.
     const { refusesRevoked = false } = installed.look;
     this.#installed = refusesRevoked ? tls : { ...tls, revocationsPem: null };

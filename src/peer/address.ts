@@ -10,6 +10,6 @@ export function parseAddress(text: string): Result<Address, string> {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
-  if (host === undefined || port > 65_535) return err(`'${text}' is not an address (10.0.0.1:8009 is)`);
+  if (host === undefined || port > 65_535) return err(`'${text}' is not an address like 10.0.0.1:8009`);
   return ok({ host, port });
 }

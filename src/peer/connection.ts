@@ -148,7 +148,7 @@ export class Connection {
   look(patienceMs: number, isAtRest = false): void {
     this.#looksInSilence += 1;
     if (this.#looksInSilence >= looksBeforeClose(patienceMs) && this.#isAwaited)
-      this.close("nothing was heard for seconds");
+      this.close("no response for several seconds");
     else if (
       this.#looksInSilence >= (isAtRest && !this.#isAwaited ? LOOKS_BEFORE_PING_AT_REST : LOOKS_BEFORE_PING)
     )
@@ -301,7 +301,7 @@ export class Connection {
     if (!this.#isBlocked) {
       this.#isBlocked = !this.#socket.write(frame);
     } else if (!this.#outbox.push(delivery, frame)) {
-      this.#finish(`it takes nothing, and ${this.#outbox.bytes} bytes wait for it`);
+      this.#finish(`it reads nothing, and ${this.#outbox.bytes} bytes are queued for it`);
     }
   }
 

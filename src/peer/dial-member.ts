@@ -34,8 +34,8 @@ export interface DialOptions {
 /** The member that the verified certificate names. */
 export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<MemberId, string> {
   const { subject } = socket.certificate;
-  if (subject === undefined) return err("it shows no certificate");
-  if (subject.O !== clusterId) return err(`its certificate is of cluster ${String(subject.O)}`);
+  if (subject === undefined) return err("it presents no certificate");
+  if (subject.O !== clusterId) return err(`its certificate belongs to cluster ${String(subject.O)}`);
   return memberIdOf(String(subject.CN));
 }
 
@@ -57,7 +57,7 @@ export function dialMember(options: DialOptions): () => void {
     if (reason !== null) events.onFailed(reason, other);
   };
   const timer = setTimeout(() => {
-    end(`no ${connection === null ? "connection" : "hello"} within ${deadlineMs} ms`);
+    end(`no ${connection === null ? "connection" : "hello"} within ${deadlineMs / 1_000} s`);
   }, deadlineMs);
   const onSecure = (socket: SecureSocket): void => {
     const who = whoIs(socket, clusterId);

@@ -54,7 +54,7 @@ export function whyRefused(hello: Hello, own: Hello, peerId: MemberId): string |
     return `it says that it belongs to cluster ${hello.clusterId}, this member belongs to ${own.clusterId}`;
   }
   if (hello.recoveryEpoch !== own.recoveryEpoch) {
-    return `it is of recovery epoch ${hello.recoveryEpoch}, this member of ${own.recoveryEpoch}: one of the two was left behind when the group was recovered; move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]) and let it join as a new member`;
+    return `its recovery number is ${hello.recoveryEpoch}, and this member's is ${own.recoveryEpoch}: one of the two was left out when the cluster was recovered. On that host, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]) and let it join as a new member`;
   }
   if (hello.memberId !== peerId) {
     return `it says that it is ${hello.memberId}, its certificate says ${peerId}`;

@@ -59,6 +59,6 @@ export function parseOtherDisk(payload: unknown): OtherDisk {
 
 function whyOther({ hadIndex }: OtherDisk): string {
   return hadIndex === null
-    ? "this member runs already, on another host: this one is a copy"
-    : `its disk was set back: it had the log up to entry ${hadIndex}, and has less now`;
+    ? "this member already runs on another host, and this host is a copy of it"
+    : `it was restored from a snapshot or an older copy: it had the Raft log up to entry ${hadIndex}, and now has less`;
 }

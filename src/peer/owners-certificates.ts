@@ -31,7 +31,7 @@ export function whyNotShown(chain: readonly string[]): string | null {
       return "has a kind of key with which clients cannot connect: use RSA of up to 16,384 bits, ECDSA with P-256, P-384 or P-521, or Ed25519";
     const bits = publicKey.asymmetricKeyDetails?.modulusLength;
     if (bits !== undefined && bits < RSA_BITS_MIN)
-      return `has a key of ${bits} bits, and needs ${RSA_BITS_MIN}`;
+      return `has a key of ${bits} bits, and needs at least ${RSA_BITS_MIN}`;
     // The package's type lacks the name, and promises a hash that EdDSA and unknown algorithms do not have.
     const { name, hash }: { name?: string; hash?: { name: string } } = new X509Certificate(pem)
       .signatureAlgorithm;

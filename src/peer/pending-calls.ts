@@ -28,7 +28,7 @@ export class PendingCalls {
    */
   wait(method: string, deadlineMs: number, send: (id: number) => void): Promise<unknown> {
     if (this.#calls.size >= this.#countMax) {
-      const waiting = `${this.#calls.size} calls to ${this.#peerId} wait for their answers already`;
+      const waiting = `${this.#calls.size} calls to ${this.#peerId} are already waiting for an answer`;
       return Promise.reject(new PeerError("overloaded", `${waiting}: try again later`));
     }
     const id = this.#nextId;
@@ -37,7 +37,7 @@ export class PendingCalls {
       const timer = setTimeout(() => {
         this.#calls.delete(id);
         reject(
-          new PeerError("deadline", `${this.#peerId} did not answer '${method}' within ${deadlineMs} ms`),
+          new PeerError("deadline", `${this.#peerId} did not answer '${method}' in ${deadlineMs / 1_000} s`),
         );
       }, deadlineMs);
       this.#calls.set(id, { resolve, reject, timer });

@@ -83,14 +83,12 @@ function validateKey(spki: ArrayBuffer): string | null {
   const { modulusLength = 0, namedCurve } = key.asymmetricKeyDetails ?? {};
   switch (key.asymmetricKeyType) {
     case "rsa":
-      return modulusLength >= RSA_BITS_MIN ? null : `an RSA key has ${RSA_BITS_MIN} bits at least`;
+      return modulusLength >= RSA_BITS_MIN ? null : `an RSA key needs at least ${RSA_BITS_MIN} bits`;
     case "ec":
-      return CURVES.has(namedCurve)
-        ? null
-        : "the key is on a curve that is not taken (P-256, P-384, P-521 are)";
+      return CURVES.has(namedCurve) ? null : "the key's curve is not supported: use P-256, P-384 or P-521";
     case "ed25519":
       return null;
     default:
-      return "the key is of a kind that is not taken (RSA, ECDSA and Ed25519 are)";
+      return "the key type is not supported: use RSA, ECDSA or Ed25519";
   }
 }

@@ -172,14 +172,14 @@ export function listenSecurely(
         const socket = new SecureSocket(raw);
         raw.data = socket;
         if (timers.size >= handshakes.countMax) {
-          events.onRefused(`${timers.size} others have not shown a certificate yet`, raw.remoteAddress, null);
+          events.onRefused(`${timers.size} other TLS handshakes are still pending`, raw.remoteAddress, null);
           socket.destroy();
           return;
         }
         raw.setNoDelay(true);
         const timer = setTimeout(() => {
           timers.delete(socket);
-          events.onRefused(`no handshake within ${handshakes.deadlineMs} ms`, socket.remoteAddress, null);
+          events.onRefused(`no handshake in ${handshakes.deadlineMs / 1_000} s`, socket.remoteAddress, null);
           socket.destroy();
         }, handshakes.deadlineMs);
         timers.set(socket, timer);
@@ -231,7 +231,7 @@ const OTHER_AUTHORITY = /self.signed certificate|unable to (get|verify)/;
 function explainUnverified(error: Error | null): string {
   const said = error?.message ?? "its certificate was not verified";
   return OTHER_AUTHORITY.test(said)
-    ? `${said}: it shows a certificate of an authority that this member does not trust. Where the cluster's authority was replaced while this member was away, this one was removed first: let it join as a new member, with an empty data-dir`
+    ? `${said}: it presents a certificate from a CA that this member does not trust. If the cluster's CA was replaced while this member was down, this member was removed: empty guacamole's own data-dir (not PostgreSQL's), and join as a new member`
     : said;
 }
 
@@ -297,7 +297,7 @@ export function dialSecurely(
         LIVE.error(opened, error);
       },
       close(opened, error) {
-        if (opened === raw) fail(error?.message ?? "closed before it was secure");
+        if (opened === raw) fail(error?.message ?? "closed during the TLS handshake");
         LIVE.close(opened, error);
       },
       // Without a route to the host Bun calls this before `connect` returns.

@@ -225,7 +225,7 @@ export class PeerTransport implements Transport {
   call(to: MemberId, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
     const connection = this.#route(to);
     if (connection !== null) return connection.call(method, payload, deadlineMs);
-    return Promise.reject(new PeerError("unreachable", "there is no connection to it at the moment"));
+    return Promise.reject(new PeerError("unreachable", "there is currently no connection to that member"));
   }
 
   /** Calls everybody that this member is connected with, and rejects if nobody does what is asked. */

@@ -140,7 +140,7 @@ export function parseControlData(text: string): Result<ControlData, string> {
     !(walSegmentBytes > 0) ||
     !(walPageBytes > 0)
   ) {
-    return err(`pg_controldata answers with something unexpected: ${text.slice(0, 300)}`);
+    return err(`pg_controldata printed unexpected output: ${text.slice(0, 300)}`);
   }
   if (!checkpointLsn.ok) return checkpointLsn;
   if (!redoLsn.ok) return redoLsn;

@@ -58,7 +58,7 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
     return { kind: "foreign", detail: `${join(dataDirectory, "PG_VERSION")} does not name a version` };
   if (version !== major) {
     const detail =
-      `${dataDirectory} is PostgreSQL ${version}'s, but the programs are PostgreSQL ${major}'s; ` +
+      `${dataDirectory} holds data of PostgreSQL ${version}, but the binaries are PostgreSQL ${major}; ` +
       (wayOutInImage(version) ??
         `install PostgreSQL ${version} as well, or set postgres.bin-dir to where it is`);
     return { kind: "foreign", detail, isOfOtherMajor: true };
@@ -104,7 +104,7 @@ function describeStranger(dataDirectory: string): string {
     const written = statSync(controlFileOf(dataDirectory)).mtime.toISOString().slice(0, 16).replace("T", " ");
     return ` (system identifier ${identifierOf(dataDirectory)}, last written ${written} UTC)`;
   });
-  return `${dataDirectory} holds a PostgreSQL${version === null ? "" : ` ${version}`} data directory that no guacamole cluster made${known ?? ""}`;
+  return `${dataDirectory} holds a PostgreSQL${version === null ? "" : ` ${version}`} data directory that guacamole did not create${known ?? ""}`;
 }
 
 /** The control file starts with it, in the machine's byte order. */

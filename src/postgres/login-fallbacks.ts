@@ -145,7 +145,7 @@ export class LoginFallbacks {
       }
     }
     const [first] = this.#refusals.values();
-    const error = new AllLoginsRefused(first?.why ?? "PostgreSQL refuses the member");
+    const error = new AllLoginsRefused(first?.why ?? "PostgreSQL refuses guacamole's connections");
     if (!needsSuperuser) this.#noteAllRefused(error, nowMs);
     throw error;
   }
@@ -185,5 +185,5 @@ function remedyFor(why: string): string {
   if (/is not a superuser/.test(why)) return `ALTER ROLE ${SUPERUSER} SUPERUSER`;
   if (/role .* does not exist/.test(why))
     return `the superuser was renamed: ALTER ROLE … RENAME TO ${SUPERUSER}`;
-  return `have the role ${SUPERUSER} log in as superuser to the database postgres or template1`;
+  return `allow the role ${SUPERUSER} to log in as superuser to the database postgres or template1`;
 }

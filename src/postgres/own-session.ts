@@ -24,7 +24,7 @@ export interface SuperuserHome {
 
 /** A login that waits for a lock keeps its connection, also when it is given up. @throws {Error} while one would. */
 export function requireEntry({ isLocked }: SuperuserHome): void {
-  if (isLocked === true) throw new Error("logins wait for a lock on a catalog");
+  if (isLocked === true) throw new Error("new connections are blocked by a lock on a system catalog");
 }
 
 /**

@@ -83,7 +83,7 @@ export function requireTrust<R extends { readonly sees_all: boolean }>(
   row: R | undefined,
 ): asserts row is R {
   if (row === undefined) throw new Error("the query answers with no row");
-  if (!row.sees_all) throw new LacksPrivilege(`role "${user}" may not see what is asked`);
+  if (!row.sees_all) throw new LacksPrivilege(`role "${user}" lacks monitoring privileges`);
 }
 
 /** The test write. */
@@ -95,7 +95,7 @@ export async function writeLittle(sql: postgres.Sql): Promise<void> {
 /** What a look that failed says of the server. */
 export function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {
   if (error instanceof DeadlinePassed) {
-    return { kind: "unresponsive", detail: `PostgreSQL does not answer a query within ${deadlineMs} ms` };
+    return { kind: "unresponsive", detail: `PostgreSQL answers no query within ${deadlineMs / 1_000} s` };
   }
   if (error instanceof AllLoginsRefused) return { kind: "closed", detail: error.message, outside: null };
   return {
@@ -132,7 +132,7 @@ export async function byDeadline<T>(
     const result = await withinOr(work, leftMs, clock, (): typeof LATE => LATE);
     if (result !== LATE) return result;
     leftMs = (await moreMs?.()) ?? 0;
-    if (leftMs <= 0) throw new DeadlinePassed(moreMs === undefined ? "no answer in time" : "it stands still");
+    if (leftMs <= 0) throw new DeadlinePassed(moreMs === undefined ? "no answer in time" : "it has stalled");
   }
 }
 

@@ -213,7 +213,7 @@ export class Probe {
 
   /** A lock keeps the member from looking by SQL. A standby's files tell more than a replication connection does. */
   async #lookLockedOut(untilMs: number): Promise<ProbedStatus> {
-    const detail = "the member waits for a lock on a catalog";
+    const detail = "guacamole's health check is blocked by a lock on a system catalog";
     const outside =
       this.#looking?.last?.is_standby === true ? null : await lookFromOutside(this.#options, untilMs);
     return outside?.isStandby === false
@@ -419,7 +419,7 @@ export class Probe {
       const excused = await this.#excuse(question, untilMs);
       if (excused !== null) return excused;
       if (this.#waiting !== null)
-        return { connection: "failed", write: "unknown", detail: "a new connection: no answer in time" };
+        return { connection: "failed", write: "unknown", detail: "a new connection timed out" };
     }
     const checked = await this.#checkAnew(question, untilMs);
     if (checked.connection !== "failed" && checked.write !== "failed") {
@@ -505,7 +505,7 @@ export class Probe {
       if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError)
         return { ...UNKNOWN, refusal: refusalOf(error) };
       if (HUNG_UP.has(errorCode(error))) return { ...UNKNOWN, refusal: NO_PROCESS };
-      return { connection: "failed", write: "unknown", detail: `a new connection: ${messageOf(error)}` };
+      return { connection: "failed", write: "unknown", detail: `connecting failed: ${messageOf(error)}` };
     }
   }
 
@@ -564,7 +564,7 @@ export class Probe {
       }
     } catch (error) {
       if (error instanceof postgres.PostgresError) return { ...UNKNOWN, connection: "works" };
-      return { connection: "works", write: "failed", detail: `a write to WAL: ${messageOf(error)}` };
+      return { connection: "works", write: "failed", detail: `a WAL write failed: ${messageOf(error)}` };
     }
     const write = isPrimary ? "works" : "unknown";
     const isAsked = withParameters && login.isWalSender !== true;

@@ -27,7 +27,7 @@ export function missingPrograms(binDirectory: string): readonly string[] {
 export function inspectInstallation(binDirectory: string): Result<Installation, string> {
   if (!existsSync(binDirectory)) {
     return err(
-      `there is no directory ${binDirectory}; set postgres.bin-dir to where PostgreSQL's programs are`,
+      `there is no directory ${binDirectory}; set postgres.bin-dir to where PostgreSQL's binaries are`,
     );
   }
   const missing = missingPrograms(binDirectory);
@@ -42,7 +42,7 @@ export function inspectInstallation(binDirectory: string): Result<Installation, 
   const version = asked.ok ? parseServerVersion(asked.value.stdout) : null;
   if (version === null) {
     const said = asked.ok ? `${asked.value.stdout}${asked.value.stderr}`.trim() : asked.error.message;
-    return err(`${join(binDirectory, "postgres")} --version does not answer with a version, but: ${said}`);
+    return err(`${join(binDirectory, "postgres")} --version printed no version, but: ${said}`);
   }
   if (version.major < OLDEST_MAJOR) {
     return err(

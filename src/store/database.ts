@@ -10,7 +10,7 @@ import { encryptedValue } from "./encrypted-places.ts";
 import { migrate, verifySchema } from "./migrations.ts";
 import { keepWalAtClose } from "./reserve.ts";
 import { RowCipher } from "./row-cipher.ts";
-import { DiskFullError, isDiskFull, StoreError } from "./store-error.ts";
+import { DiskFullError, isDiskFull, REJOIN, StoreError } from "./store-error.ts";
 import { makeStoreKey, readStoreKey, storeKeyPathOf } from "./store-key.ts";
 import { refuseRottenWal } from "./wal-check.ts";
 
@@ -110,7 +110,7 @@ function trackStatements(raw: Database): () => void {
 function newKey(raw: Database, path: string, keyPath: string): Uint8Array {
   if (encryptedValue(raw) === null) return makeStoreKey(keyPath);
   throw new StoreError(
-    `${keyPath} is gone, and without it ${path} cannot be read. Put it back, or remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+    `${keyPath} is gone, and without it ${path} cannot be read. Put it back, or ${REJOIN}`,
   );
 }
 
@@ -135,7 +135,7 @@ function createPrivately(path: string): void {
     chmodSync(path, 0o600);
   } catch (error) {
     throw new StoreError(
-      `cannot write ${path}: ${messageOf(error)}. Make the data directory writable for the user that runs guacamole`,
+      `cannot write ${path}: ${messageOf(error)}. Make guacamole's data-dir writable for the user that runs guacamole`,
       { cause: error },
     );
   }
@@ -235,7 +235,7 @@ export function isOlder(version: string): boolean {
 function explain(path: string, error: unknown): string {
   const text = messageOf(error);
   if (/locked|busy/i.test(text)) {
-    return `the database ${path} is in use by another guacamole process: stop that one, or give this one its own data directory`;
+    return `the database ${path} is in use by another guacamole process: stop that one, or give this one its own data-dir`;
   }
   return `cannot use the database ${path}: ${text}`;
 }

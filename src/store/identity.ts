@@ -14,7 +14,7 @@ import { rowChecksum } from "./row-checksum.ts";
 import { raftIdentity } from "./schema.ts";
 import { SqliteLogStore } from "./sqlite-log-store.ts";
 import type { Rules } from "./state-machine.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 /** A member that can be reached before the log contains its address. */
 export interface KnownPeer {
@@ -79,7 +79,7 @@ export function verifyIdentity(database: StoreDatabase): StoreIdentity | null {
     );
   } else if (marker.memberId !== identity.memberId) {
     throw new StoreError(
-      `${database.path} belongs to member ${identity.memberId}, but ${markerPath} says member ${marker.memberId}: the database was copied from another member. Put the right one back, or join as a new member with an empty data directory`,
+      `${database.path} belongs to member ${identity.memberId}, but ${markerPath} says member ${marker.memberId}: the database was copied from another member. Put the right one back, or empty guacamole's own data-dir (not PostgreSQL's) and join as a new member`,
     );
   }
   return identity;
@@ -160,7 +160,7 @@ export function beginStore(
   const before = loadIdentity(path);
   if (before !== null) {
     throw new StoreError(
-      `${path} already belongs to member ${before.memberId} of cluster ${before.clusterId}: a data directory forms or joins once. Use an empty one for a new member`,
+      `${path} already belongs to member ${before.memberId} of cluster ${before.clusterId}: a new member needs an empty data-dir (guacamole's own, not PostgreSQL's)`,
     );
   }
   const database = openDatabase(path);
@@ -248,6 +248,6 @@ export function markerOf({ clusterId, memberId, origin }: StoreIdentity): Marker
 
 function forgotten(databasePath: string, markerPath: string, marker: Marker): StoreError {
   return new StoreError(
-    `${markerPath} says that this is member ${marker.memberId} of cluster ${marker.clusterId}, but ${databasePath} is empty or gone: its promises are lost, so it must not take part again. Put the database back, or remove this member from the cluster, move the directory of that file away (PostgreSQL has its own, which stays) and join as a new member`,
+    `${markerPath} says that this is member ${marker.memberId} of cluster ${marker.clusterId}, but ${databasePath} is empty or gone: its Raft log and votes are lost, so it must not take part again. Put the database back, or ${REJOIN}`,
   );
 }

@@ -9,7 +9,7 @@ import { chainHash } from "./chain.ts";
 import type { StoreDatabase } from "./database.ts";
 import { entryOf, hardOf, type LogRow, type LogStatements } from "./log-rows.ts";
 import { configOf, floorConfigOf } from "./placed-config.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 export interface VerifiedLog {
   readonly stored: StoredRaft;
@@ -29,9 +29,7 @@ export function verifyLog(
 ): VerifiedLog {
   const { path } = database;
   const refuse = (what: string): never => {
-    throw new StoreError(
-      `the log in ${path} is damaged: ${what}. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
-    );
+    throw new StoreError(`the Raft log in ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`);
   };
   const identity = statements.readIdentity.get();
   const hardRow = statements.readHard.get();

@@ -9,7 +9,7 @@ import { type ClusterId, type MemberId, parseClusterId, parseMemberId } from "..
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 export interface Marker {
   readonly clusterId: ClusterId;
@@ -51,9 +51,7 @@ export function readMarker(path: string): Marker | null {
   }
   const marker = parseMarker(text);
   if (marker === null) {
-    throw new StoreError(
-      `${path} is damaged: restore it, or remove the data directory and join as a new member`,
-    );
+    throw new StoreError(`${path} is damaged: restore it, or ${REJOIN}`);
   }
   return marker;
 }

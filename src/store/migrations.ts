@@ -7,7 +7,7 @@ import foundation from "../../migrations/0000_foundation.sql" with { type: "text
 import sessionsAndChecksums from "../../migrations/0001_sessions_and_checksums.sql" with { type: "text" };
 import encryption from "../../migrations/0002_encryption.sql" with { type: "text" };
 import longParts from "../../migrations/0003_long_parts.sql" with { type: "text" };
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 /** In order. Only append: a released migration never changes. */
 const MIGRATIONS: readonly string[] = [foundation, sessionsAndChecksums, encryption, longParts];
@@ -60,7 +60,7 @@ export function verifySchema(database: Database, path: string): void {
 
 function damaged(path: string, what: string): StoreError {
   return new StoreError(
-    `the database ${path} is damaged: ${what}. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+    `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`,
   );
 }
 

@@ -314,7 +314,7 @@ function refuseMissing(databasePath: string): void {
 
 function nothingThere(databasePath: string): StoreError {
   return new StoreError(
-    `there is no member in ${databasePath} to go on from: name the data directory of one that has taken part`,
+    `there is no member in ${databasePath} to recover from: give the data-dir of a former member of the cluster`,
   );
 }
 

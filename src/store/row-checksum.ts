@@ -5,7 +5,7 @@
 
 import type { Database } from "bun:sqlite";
 import { messageOf } from "../base/message-of.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 type Value = string | number | null | Uint8Array;
 
@@ -49,7 +49,7 @@ function asText(value: Value): string {
 export function verifyRows(raw: Database, path: string): void {
   const refuse = (what: string): never => {
     throw new StoreError(
-      `the database ${path} is damaged: ${what}. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+      `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN}`,
     );
   };
   try {

@@ -29,7 +29,7 @@ import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-f
 import { readRows, replaceRows } from "./snapshot-rows.ts";
 import type { StateHash } from "./state-hash.ts";
 import { type Rules, StateMachine } from "./state-machine.ts";
-import { DiskFullError, isDiskFull, StoreError } from "./store-error.ts";
+import { DiskFullError, isDiskFull, REJOIN, StoreError } from "./store-error.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
 
 /** The present end of the log. It is replaced after a transaction is durable, or read again from disk. */
@@ -368,6 +368,6 @@ export class SqliteLogStore implements LogStore {
 /** The entry was intact when the member started. */
 function damagedEntry({ path }: StoreDatabase, index: number): StoreError {
   return new StoreError(
-    `entry ${index} of the log in ${path} is not what was written. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+    `entry ${index} of the Raft log in ${path} is not what was written. Do not repair it by hand: ${REJOIN}`,
   );
 }

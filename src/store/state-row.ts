@@ -10,7 +10,7 @@ import { rowChecksum } from "./row-checksum.ts";
 import { smPart, smState } from "./schema.ts";
 import { type ChangedPart, StateText, textOfParts } from "./state-hash.ts";
 import { hotStatement } from "./statement.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 /** Characters of JSON. A shorter part costs less within the main row than in one of its own. */
 const LONG_FROM = 4_096;
@@ -84,7 +84,7 @@ function decrypt({ cipher, path }: StoreDatabase, place: string, value: Uint8Arr
   if (text !== null) return new TextDecoder().decode(text);
   const [table] = place.split(" ");
   throw new StoreError(
-    `the database ${path} is damaged: a row of ${table} is not what was written. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+    `guacamole's database ${path} is damaged: a row of ${table} is not what was written. Do not repair it by hand: ${REJOIN}`,
   );
 }
 

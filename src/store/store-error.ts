@@ -1,3 +1,7 @@
+/** The way out for a member whose own files are lost. A reader must not take the directory for PostgreSQL's. */
+export const REJOIN =
+  "run 'guacamole member replace NAME' on another member, empty guacamole's own data-dir on this host (not PostgreSQL's), start guacamole, and run the 'guacamole join' command that was printed";
+
 /** The database or the marker is damaged or does not fit. The message says what was found and what to do. */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";

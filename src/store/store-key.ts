@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { LENT_KEY_VARIABLE } from "../base/lent-key.ts";
 import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 export const KEY_BYTES = 32;
 
@@ -40,9 +40,7 @@ export function readStoreKey(path: string): Uint8Array | null {
   if (file !== null && !isPrivate(file) && !isOnlyOpenToGroup(path, file))
     throw new StoreError(`${path} can be read by other users of this host: chmod 600 ${path}`);
   if (!/^[0-9a-f]{64}\n?$/.test(text))
-    throw new StoreError(
-      `${path} is not a key of guacamole: restore the right one, or remove this member from the cluster, and let the host join as a new one with an empty data-dir`,
-    );
+    throw new StoreError(`${path} is not a key of guacamole: restore the right one, or ${REJOIN}`);
   return Buffer.from(text.trim(), "hex");
 }
 

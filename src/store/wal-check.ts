@@ -10,7 +10,7 @@
 
 import { readFileSync } from "node:fs";
 import { messageOf } from "../base/message-of.ts";
-import { StoreError } from "./store-error.ts";
+import { REJOIN, StoreError } from "./store-error.ts";
 
 /** How many commits in a row may be unsynced. */
 export const UNSYNCED_COMMITS_MAX = 7;
@@ -34,7 +34,7 @@ export function refuseRottenWal(databasePath: string): void {
   const commits = frames.countCommitsBehind(end);
   if (commits <= UNORDERED_COMMITS_MAX) return;
   throw new StoreError(
-    `the write-ahead log ${databasePath}-wal is damaged: frame ${end + 1} is not what was written, and ${commits} commits follow it. Do not repair it by hand: remove this member from the cluster, and let the host join as a new one with an empty data directory`,
+    `guacamole's SQLite journal ${databasePath}-wal is damaged: frame ${end + 1} is not what was written, and ${commits} commits follow it. Do not repair it by hand: ${REJOIN}`,
   );
 }
 

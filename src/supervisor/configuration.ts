@@ -292,7 +292,7 @@ export class Configuration {
     if (!this.#files.write(file, text)) return;
     const name = basename(file);
     this.#rewritten.add(name);
-    this.#options.log.warn("supervisor.file.rewritten", { file, why: "it was changed manually" });
+    this.#options.log.warn("supervisor.file.rewritten", { file, why: "it had been changed manually" });
     this.#options.onDrift({ place: "file", names: [name], isLeft: false });
   }
 
@@ -437,7 +437,7 @@ export class Configuration {
   ): Promise<Tried> {
     const settings = this.effective;
     if (settings !== null && !existsSync(this.#paths.dataDirectory))
-      throw unavailable("there is no configured PostgreSQL here to try it with");
+      throw unavailable("this host has no PostgreSQL data directory to test it with");
     this.requireCertificates();
     const { trialDirectory } = this.#paths;
     const places = { ...this.#places(), major };

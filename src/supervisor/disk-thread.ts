@@ -147,7 +147,7 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
   // With these programs it would take the running server's data for a stranger's.
   if (!isFree && found.value.major !== major && findServer(paths.dataDirectory) !== null)
     throw new Error(
-      `${found.value.binDirectory} has PostgreSQL ${found.value.major}, and the running server is ${major}: name its programs`,
+      `${found.value.binDirectory} has PostgreSQL ${found.value.major}, but the running server is ${major}: set postgres.bin-dir to that server's binaries`,
     );
   const { release, startedWith } = settings;
   const before = isFree

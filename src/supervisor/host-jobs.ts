@@ -17,7 +17,7 @@ import { unavailable } from "./socket/refused.ts";
 /** The reason in the signal of a job whose operation was cancelled. */
 export const CANCELLED = new Error("it was cancelled");
 export const INTERRUPTED = new Error(
-  "it was interrupted: the supervisor or its host was stopped. Begin it again",
+  "it was interrupted: the supervisor or its host was stopped. Start it again",
 );
 /** Within the deadline of a request for a restore. */
 const GIVES_WAY_MS_MAX = 40_000;
@@ -83,7 +83,7 @@ export class HostJobs {
   async makeRoomFor(kind: JobKind): Promise<void> {
     const { claims = [], doing }: JobRules = JOBS[kind];
     const borrowers = this.#all.filter(({ rules }) => claims.some((claim) => claim === rules.borrows));
-    for (const job of borrowers) job.abort(new Error(`it has given way: ${doing}`));
+    for (const job of borrowers) job.abort(new Error(`it was aborted in favour of other work: ${doing}`));
     await Promise.all(borrowers.map((job) => job.ended(GIVES_WAY_MS_MAX)));
   }
 

@@ -38,7 +38,7 @@ export const JOBS = {
     record: {
       file: "upgrade.json",
       fatal:
-        "It says which data is this member's during a major upgrade. Move it and the data directory away, and let the member be cloned again",
+        "It records which data directory belongs to this member during a major upgrade. Move it and the data directory away, and let the member be cloned again",
     },
     programFile: "upgrade-program.json",
     atExit: "abort-and-wait",
@@ -73,9 +73,9 @@ export const JOBS = {
     atExit: "leave",
   },
   rehearsal: {
-    doing: "a rehearsal is under way here",
+    doing: "a restore test is running on this host",
     borrows: "spare-room",
-    record: { file: "rehearsal.json", taken: "no rehearsal was made" },
+    record: { file: "rehearsal.json", taken: "no restore test was run" },
     programFile: "rehearsal-program.json",
     atExit: "abort",
   },

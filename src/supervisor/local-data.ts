@@ -235,7 +235,7 @@ export class LocalData {
     const [mounted] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
     if (mounted === undefined) return;
     throw unavailable(
-      `not replaced: ${mounted} is a mount point, which cannot be renamed; mount that disk elsewhere, and put a symbolic link to a directory on it there`,
+      `not replaced: ${mounted} is a mount point, which cannot be renamed; mount that disk elsewhere, and replace the mount point with a symbolic link to a directory on it`,
     );
   }
 
@@ -265,7 +265,7 @@ export class LocalData {
     if (pid === null) return;
     throw new RequestRefused(
       "foreign",
-      `a PostgreSQL that is not this cluster's runs in ${this.#paths.dataDirectory} (process ${pid}); it is left alone`,
+      `a PostgreSQL server that does not belong to this cluster is running in ${this.#paths.dataDirectory} (process ${pid}); it is left alone`,
     );
   }
 
@@ -321,7 +321,7 @@ export class LocalData {
     // The restartpoint of a stop may have removed it since the member looked.
     if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0))
       throw unavailable(
-        `its WAL from ${formatLsn(forkLsn)} on is gone, and cannot be kept as a fork: 'guacamole site set --anew' gives up the data of all members`,
+        `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole site set --anew' discards the data of all members, and clones the source again`,
       );
     const keeping = { keep: FORKS_KEPT, isLasting: care !== undefined };
     return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...keeping });
@@ -440,5 +440,5 @@ export class LocalData {
 
 /** A damaged marker still says that the directory is incomplete. */
 function whyDistrusted(error: string): string {
-  return `${error}, and it stands only while the data directory is not to be trusted`;
+  return `${error}; that file marks the data directory as inconsistent`;
 }

@@ -98,7 +98,7 @@ const LOG_TAIL_BYTES = 32_768;
 const COLLECTOR_MS = 250;
 /** Modes with which PostgreSQL does not start: its group may only read, and others may do nothing. */
 const MODE_REFUSED = 0o027;
-const NOTHING_SAID = "it has written no reason to a file; log_destination says where its messages go";
+const NOTHING_SAID = "no reason was found in its log file; check log_destination for where it logs";
 
 interface Held extends RunningPostmaster {
   /** Null: it was gone too soon to ask. */
@@ -205,9 +205,9 @@ export class Postmaster {
     const { dataDirectory, logFile, clock } = this.#options;
     const directory = ownDirectory(dataDirectory);
     if (directory === null)
-      return err({ message: `${dataDirectory} is not marked as a cluster's`, isBeforeData: false });
+      return err({ message: `${dataDirectory} lacks guacamole's marker file`, isBeforeData: false });
     if (!(await this.#clear([directory]))) {
-      const message = `processes of an earlier PostgreSQL in ${dataDirectory} do not end`;
+      const message = `processes of an earlier PostgreSQL in ${dataDirectory} do not exit`;
       return err({ message, isBeforeData: false });
     }
     if (!isWanted()) return err("unwanted");
@@ -236,7 +236,7 @@ export class Postmaster {
         const isBeforeData = !hasReachedData(dataDirectory);
         const lines = (await this.#messages(true)).map(({ severity, text }) => `${severity}:  ${text}`);
         const said = saidOf(lines.join("\n") || this.#logTail()) || NOTHING_SAID;
-        const when = isBeforeData ? "before it had looked at its data" : "while it started";
+        const when = isBeforeData ? "before it opened its data directory" : "while it started";
         return err({ message: `PostgreSQL ended ${when}: ${said}`, isBeforeData });
       }
       const file = readPidFile(dataDirectory);
@@ -253,7 +253,7 @@ export class Postmaster {
     // It removes left-over temporary files before it says that it listens, and after a crash there may be very many.
     if (hasReachedData(dataDirectory)) return ok(undefined);
     return err({
-      message: `PostgreSQL did not get ready to listen in ${START_DEADLINE_MS} ms: ${saidOf(this.#logTail())}`,
+      message: `PostgreSQL did not start listening within ${START_DEADLINE_MS / 1_000} s: ${saidOf(this.#logTail())}`,
       isBeforeData: false,
     });
   }

@@ -32,7 +32,7 @@ export class Programs implements Installation {
     this.#missing = isFound ? null : major;
     if (isFound) return ok(found.value);
     return err(
-      `the cluster's PostgreSQL is ${major}, and here are the programs of ${this.major} (${this.binDirectory}): ` +
+      `the cluster runs PostgreSQL ${major}, but this host uses the binaries of ${this.major} (${this.binDirectory}): ` +
         (wayOutInImage(major) ?? `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
     );
   }
@@ -48,9 +48,9 @@ export class Programs implements Installation {
     const found = major === this.major ? ok(this.#chosen) : this.ofMajor(major);
     if (found.ok) return found.value;
     const inImage = wayOutInImage(major);
-    if (inImage !== null) throw new Error(`it is PostgreSQL ${major}'s: ${inImage}`);
+    if (inImage !== null) throw new Error(`it was made with PostgreSQL ${major}: ${inImage}`);
     throw new Error(
-      `it is PostgreSQL ${major}'s, and this host has ${this.major}. Install PostgreSQL ${major} beside it. If that lies elsewhere, name it as [postgres] bin-dir, and restart guacamole`,
+      `it was made with PostgreSQL ${major}, but this host has ${this.major}. Install PostgreSQL ${major} as well. If it is in a non-standard place, set [postgres] bin-dir, and restart guacamole`,
     );
   }
 

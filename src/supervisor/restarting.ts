@@ -67,7 +67,7 @@ export class Restarting {
     const restart = async () => {
       const isSame = () =>
         JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
-      if (!isSame()) throw unavailable("its configuration is just being changed");
+      if (!isSame()) throw unavailable("its configuration is being changed right now");
       configuration.apply();
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
@@ -84,10 +84,10 @@ export class Restarting {
     const { fencing, postmaster, paths } = this.#parts;
     const { current } = fencing;
     refuseIf(refusePledged(current, epoch));
-    if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "its data is not of this epoch");
+    if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "it is not the current primary");
     postmaster.adopt();
     if (postmaster.running === null && fromLsn === undefined) throw notRunning();
-    if (isStandby(paths.dataDirectory)) throw unavailable("it is no primary");
+    if (isStandby(paths.dataDirectory)) throw unavailable("it is not a primary");
   }
 
   async #requireEnded(fromLsn: Lsn): Promise<void> {
@@ -108,7 +108,7 @@ export class Restarting {
       throw unavailable("it is not configured as a primary");
     if (settings.synchronousStandbyNames !== null && !waitsFromItsStart(installation.version)) {
       throw unavailable(
-        `PostgreSQL ${installation.version} may acknowledge commits alone for a moment after its start: upgrade it, or switch over`,
+        `PostgreSQL ${installation.version} may briefly acknowledge commits without its synchronous standbys after a start: install the latest minor version, or use 'guacamole switchover'`,
       );
     }
     return JSON.stringify(settings);
@@ -132,14 +132,14 @@ export class Restarting {
       awaitsSessions: true,
       hasRowsAtStake: () => mayHaveUnlogged,
     });
-    if (!isGone) throw unavailable("processes of PostgreSQL do not end, even killed");
+    if (!isGone) throw unavailable("PostgreSQL's processes do not exit, even after SIGKILL");
     data.forgetControl();
     const control = await data.readControl();
     if (control?.state === "shut down") return control.checkpointLsn;
     const why = whileAdvancing
-      ? `it did not end cleanly (a shutdown may stand still for ${withinMs} ms)`
-      : `it did not end cleanly within ${withinMs} ms`;
-    throw unavailable(`${why}, so it is not opened again before it is appointed`);
+      ? `it did not shut down cleanly (the shutdown may make no progress for at most ${withinMs / 1_000} s)`
+      : `it did not shut down cleanly within ${withinMs / 1_000} s`;
+    throw unavailable(`${why}, so it accepts no writes until it is chosen as primary again`);
   }
 
   async #begin(
@@ -161,7 +161,7 @@ export class Restarting {
       log.info("supervisor.primary.restarted", { epoch });
       return;
     }
-    if (started.error === "unwanted") throw unavailable("the epoch ended meanwhile, or a stop was requested");
+    if (started.error === "unwanted") throw unavailable("the primary is changing, or a stop was requested");
     throw new RequestRefused("program-failed", started.error.message);
   }
 }

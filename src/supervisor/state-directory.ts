@@ -229,7 +229,7 @@ export function createStateDirectory(paths: StatePaths, user: string): void {
     accessSync(dirname(paths.dataDirectory), constants.W_OK | constants.X_OK);
   } catch (error) {
     throw new Error(
-      `${paths.stateDirectory} cannot be worked with (${messageOf(error)}); ` +
+      `${paths.stateDirectory} cannot be used (${messageOf(error)}); ` +
         `${[...new Set([paths.stateDirectory, paths.dataDirectory].map(dirname))].join(" and ")} must be writable by the ` +
         `system user ${user}, since guacamole keeps its files beside the data directory (where the data directory is a mount ` +
         "point, use a directory inside it)",

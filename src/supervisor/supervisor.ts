@@ -68,7 +68,7 @@ const GUARD_CALM_MS = 30_000;
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
-const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
+const NO_END = "PostgreSQL's processes do not exit, even after SIGKILL: check its disk";
 
 /**
  * Carries out requests on one data directory, and decides nothing.
@@ -433,14 +433,13 @@ export class Supervisor {
       await this.#spare.putAside();
       if (request.fork !== undefined && this.#isCutOff) await this.#standby.endTornRecord(request.fork);
     }
-    if (this.#restarting.isUnderWay)
-      throw unavailable("PostgreSQL is just being restarted with its present data");
+    if (this.#restarting.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
     const { running } = this.#postmaster;
     // What it writes would count as of the reign that it was asked to follow (F2).
     if (request.settings.upstream !== null && running !== null && this.#mayReign(running))
       throw new RequestRefused(
         "running",
-        "PostgreSQL reigns, or was told to: it follows nobody before it was stopped",
+        "PostgreSQL is the primary or is being promoted, and must be stopped before it can become a standby",
       );
     // A reign may have ended long ago without this host knowing: only a lease that stands says that it has not (F6).
     if (request.needsLease === true) await this.#leases.beginReign(request.epoch);
@@ -449,8 +448,8 @@ export class Supervisor {
     // All of the above took its time, and the member may have ended: its successor has seen the rule for commits as it is (F1).
     refuseSuperseded(isCurrentMember);
     // It says which reign's history the data is of. While other data takes its place, only who brings that can say (F1).
-    if (this.#task.isReplacingData) throw unavailable("the data directory is just being cloned or rewound");
-    if (receivesWal(request.settings)) this.#data.refuseOther("it follows nobody");
+    if (this.#task.isReplacingData) throw unavailable("the data directory is being cloned or rewound");
+    if (receivesWal(request.settings)) this.#data.refuseOther("it cannot replicate");
     this.#configuration.configure(request);
   }
 
@@ -496,7 +495,7 @@ export class Supervisor {
     await this.#beforeStart();
     refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#restoring.recoverOther();
-    if (this.#isFollowing) this.#data.refuseOther("it follows nobody");
+    if (this.#isFollowing) this.#data.refuseOther("it cannot replicate");
     this.#data.markOther();
     this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
@@ -525,7 +524,7 @@ export class Supervisor {
         this.#spare.removeAside();
         return;
       }
-      if (started.error === "unwanted") throw unavailable("a stop came after this start");
+      if (started.error === "unwanted") throw unavailable("the start was cancelled by a later stop request");
       throw new RequestRefused("program-failed", started.error.message);
     });
   }
@@ -543,7 +542,7 @@ export class Supervisor {
     const { running } = this.#postmaster;
     if (running === null) return;
     if (this.#mayReign(running))
-      throw new RequestRefused("running", "PostgreSQL reigns, or was told to: it is not replaced");
+      throw new RequestRefused("running", "PostgreSQL is or becomes the primary: its data is kept");
     if (await this.#postmaster.stop("fast", STANDBY_STOP_MS)) return;
     throw unavailable(NO_END);
   }

@@ -53,7 +53,7 @@ function swapWal({ dataDirectory, incoming, keepOldAt }: Swap, walDirectory: str
   // Nobody can tell whose WAL has that name, and a wrong link gives the new data the old WAL.
   if (!existsSync(walDirectory))
     throw new Error(
-      `${walDirectory} is missing while the WAL changes places. Mount its disk. If that is lost, move ${dataDirectory} and ${dataDirectory}.guacamole away, and let the member be cloned again`,
+      `${walDirectory} is missing while the WAL directory is being replaced. Mount its disk. If that is lost, move ${dataDirectory} and ${dataDirectory}.guacamole away, and let the member be cloned again`,
     );
   linkWal(dataDirectory, walDirectory);
   if (!existsSync(oldWal)) return;

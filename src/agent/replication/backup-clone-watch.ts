@@ -77,7 +77,7 @@ export class BackupCloneWatch {
     local.closePrimaryWal?.();
     try {
       await perform();
-      this.#problem = `the clone from backup ${backup.name} has not streamed`;
+      this.#problem = `the clone from backup ${backup.name} did not start streaming`;
     } catch (error) {
       // A pledge, a stop, or a primary out of reach says nothing of the backup.
       if (error instanceof ActionFailed && error.code === "program-failed")
@@ -94,12 +94,12 @@ export class BackupCloneWatch {
 
 async function listBackups({ supervisor, toolInUse }: LocalPostgres): Promise<SeenBackups> {
   const backupTool = toolInUse?.();
-  if (backupTool == null) return { problem: "this host's file names no place for backups" };
+  if (backupTool == null) return { problem: "guacamole.toml on this host has no backup location" };
   try {
     const answer = await ask(supervisor, { kind: "list-backups", ...toolFields(backupTool) });
     return answer.look.clonesFromBackups === true
       ? { report: answer.backups }
-      : { problem: "this host's supervisor is of an older release" };
+      : { problem: "this host's supervisor runs an older release" };
   } catch (error) {
     return { problem: `the backups cannot be listed: ${messageOf(error).replace(/\s+/g, " ")}` };
   }

@@ -102,7 +102,7 @@ export class CopyWatch {
   async perform(action: Action, perform: () => Promise<void>): Promise<void> {
     if (action.kind !== "clone" && action.kind !== "rewind") return perform();
     if (action.kind === "clone" && this.#hasCloned && action.replace !== null)
-      this.#whyAgain = `its new clone has not streamed, and is replaced by another: ${action.replace}`;
+      this.#whyAgain = `its new clone did not start streaming, so it is cloned again: ${action.replace}`;
     this.#action = action;
     this.#attempt = null;
     this.#stalled = null;

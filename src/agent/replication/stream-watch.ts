@@ -216,13 +216,14 @@ function decideRedial(
 ): string | null {
   if (line.isBack) return "the upstream can be reached again";
   const connectingMs = Math.round(nowMs - (line.connectingSinceMs ?? nowMs));
-  if (connectingMs >= Math.max(CONNECT_MS_MIN, limitMs)) return `no connection within ${connectingMs} ms`;
+  if (connectingMs >= Math.max(CONNECT_MS_MIN, limitMs)) return `no connection in ${connectingMs / 1_000} s`;
   if (line.receivedLsn === null || nowMs - line.redialledAtMs < limitMs) return null;
-  if (unacknowledgedMs >= limitMs) return `the primary has had no acknowledgement for ${unacknowledgedMs} ms`;
+  if (unacknowledgedMs >= limitMs)
+    return `the primary has received no acknowledgement for ${(unacknowledgedMs / 1_000).toFixed(1)} s`;
   const unfedMs = Math.round(nowMs - line.fedAtMs);
   const isOwed = nowMs - (line.lackingSinceMs ?? nowMs) >= UNDER_WAY_MS;
   return isOwed && unfedMs >= limitMs
-    ? `the upstream has more WAL, and none has come for ${unfedMs} ms`
+    ? `the upstream has more WAL, and none has arrived for ${(unfedMs / 1_000).toFixed(1)} s`
     : null;
 }
 

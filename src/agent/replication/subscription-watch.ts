@@ -72,7 +72,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     if (this.options.consensus.state.featureLevel < 7) return;
     const leftSlot = { ...left, receivedLsn: Math.max(left.receivedLsn, this.#received.get(id) ?? 0) };
     if (!(await record(this.options, { kind: "note-left-slot", leftSlot, isGone: false })))
-      throw new Error("its publisher does not answer, and its slot could not be noted in the cluster state");
+      throw new Error("its publisher does not answer, and its slot could not be saved in the cluster state");
   };
 
   /** One of them has lost its connection or fails, if only for a moment: its slot may be gone. */
@@ -125,7 +125,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
       ? judge(asked.value)
       : {
           drops: [],
-          stays: `its publisher cannot be asked (${maskedText(asked.error).slice(0, ERROR_MAX)})`,
+          stays: `its publisher cannot be queried (${maskedText(asked.error).slice(0, ERROR_MAX)})`,
         };
     // A subscription that is set again has it rightly, and the watch tells when that stalls.
     const isDropped =

@@ -54,9 +54,9 @@ export class LimitsLoop extends LoopBase<LimitsLoopOptions> implements SideLoop 
     const last = this.#last?.occasion === step.occasion ? this.#last : null;
     if (last?.hasRestarted === true && step.kind === "restart")
       last.whyNot =
-        "its restart has ended without the new limits ('guacamole operation list' there says why)";
+        "its restart ended without applying the higher values ('guacamole operation list' there shows why)";
     if (last !== null && last.whyNot !== null && clock.nowMs() < last.retryAtMs) return TURN_MS;
-    const reason = `the site ${consensus.state.link?.other?.name} raises a limit that standbys share`;
+    const reason = `the site ${consensus.state.link?.other?.name} raises a parameter that must be at least as high on standbys`;
     const answer = await (step.kind === "set"
       ? asOwner("PATCH", "/v1/parameters", { cluster: step.limits }, reason)
       : asOwner("POST", "/v1/restart", { onlyIfPending: true }, reason));

@@ -133,7 +133,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       heardAgoMs,
       ...(copies === undefined ? {} : { copies: copies.slots.map(({ name }) => name) }),
       lagBytes: isComparable ? Math.max(0, writer.lsn - follower.lsn) : null,
-      problem: follower?.role === "streams" ? whyNotMirrored : "the following site does not stream",
+      problem: follower?.role === "streams" ? whyNotMirrored : "the standby cluster is not streaming",
     };
   }
 
@@ -240,7 +240,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       });
     }
     contact.whyNotMirrored =
-      why === null ? null : `roles and rules are not copied from the writing site: ${why}`;
+      why === null ? null : `roles and pg_hba.conf rules are not being copied from the primary site: ${why}`;
   }
 
   #exchange(...asked: Parameters<Exchange>): ReturnType<Exchange> {

@@ -163,7 +163,7 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
       hosts: source.hosts.map((address) => ({
         address,
         state: "failed",
-        problem: `it was not asked: ${why}`,
+        problem: `it was not checked: ${why}`,
       })),
     });
     try {

@@ -40,7 +40,7 @@ export interface TrialLoopOptions extends OwnMember {
 const COMPARE_MS = 15_000;
 /** While the storage fails, or a host could not be asked. */
 const RETRY_MS = 30_000;
-const SILENT = "the writing site does not answer";
+const SILENT = "the primary site does not answer";
 const NEEDS_MS = 5_000;
 const SEEK_MS = 30_000;
 /** A handover asks all members at once, and each of them asks the leader. */
@@ -107,7 +107,7 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     const heard = this.#isWriterHeard ? await this.#askWriter({ wantsNeeds: true }, NEEDS_MS) : err(SILENT);
     const needs = heard.ok ? heard.value.needs : undefined;
     this.#needs = needs ?? this.#needs;
-    const unheard = heard.ok ? "the writing site does not say" : heard.error;
+    const unheard = heard.ok ? "the primary site did not report its configuration" : heard.error;
     await this.#inTurn(() => this.#try(false, needs === undefined ? unheard : null));
     return COMPARE_MS;
   }
@@ -125,7 +125,7 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     }
     if ((await withinOr(this.#fresh.done, FRESH_TRIAL_MS, clock, () => "late")) !== "late") return this.trial;
     const { checks = [], ageMs = 0 } = this.trial ?? {};
-    const text = `The storage of ${consensus.state.name} has not answered a new trial within ${FRESH_TRIAL_MS / 1_000} seconds.`;
+    const text = `The storage of ${consensus.state.name} did not finish a new readiness test within ${FRESH_TRIAL_MS / 1_000} s.`;
     return { checks: [...checks, { subject: "storage", state: "untried", text }], ageMs };
   }
 
@@ -194,7 +194,7 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
   async #seek(files: TrialFiles): Promise<Result<StorageTrial, string>> {
     const answer = await this.#askWriter({ seeks: files }, SEEK_MS);
     if (!answer.ok) return answer;
-    const { sought, whyNotSought = "the writing site runs a release that does not look" } = answer.value;
+    const { sought, whyNotSought = "the primary site's release cannot check that" } = answer.value;
     return sought === undefined ? err(whyNotSought) : ok(sought);
   }
 

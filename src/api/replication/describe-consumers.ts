@@ -39,21 +39,21 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
       members: [],
       problem:
         following != null
-          ? "this site follows, and only the one that accepts writes has it"
+          ? "this is a standby cluster, and the slot exists only on the primary site"
           : isLogical(spec)
-            ? `the primary does not have it: 'guacamole database show ${database}' says why`
+            ? `the primary does not have it: 'guacamole database show ${database}' shows why`
             : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
     })),
   ];
 }
 
 /** Of a slot that PostgreSQL has invalidated. */
-export const LOST = "PostgreSQL has removed what it needs, so its consumer has to copy everything anew";
+export const LOST = "PostgreSQL has invalidated the slot, so its consumer must resynchronize from scratch";
 
 function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
   if (isLost) return LOST;
-  if (whyNoCopies !== null) return `it is lost when the primary changes: ${whyNoCopies}`;
-  return isKept ? null : "it is lost when the primary changes: it was created without failover = true";
+  if (whyNoCopies !== null) return `a failover or switchover loses it: ${whyNoCopies}`;
+  return isKept ? null : "a failover or switchover loses it: it was created without failover = true";
 }
 
 /** The consumers that could not go on after a change of the primary, for each standby that has some. */

@@ -32,7 +32,7 @@ export function describeKeptWal(snapshot: ClusterSnapshot): Warning[] {
     });
     const start =
       wayBack?.memberId === member.id
-        ? "'guacamole postgres finish'"
+        ? "'guacamole postgres finish', which ends the rollback window,"
         : `'guacamole member start ${member.name}'`;
     return told === undefined
       ? []
@@ -44,16 +44,16 @@ function wordsOf({ name, stopped }: Member, kept: Kept, start: string): Pick<War
   const keeper = kept.keeper.name;
   if (kept.isGone === true)
     return {
-      text: `${name} is stopped, and ${keeper} has removed WAL that it needs. At its start it gets that from the archive, or is cloned.`,
-      hint: `${start} brings it back.`,
+      text: `${name} is stopped, and ${keeper} has removed WAL that ${name} needs. When it starts, it fetches that WAL from the archive, or is cloned again.`,
+      hint: `${start} starts it again.`,
     };
   const remedy = {
-    disk: `More free space on the disk with pg_wal of ${keeper} raises the limit.`,
-    configuration: `PostgreSQL on ${keeper} does not take a higher wal_keep_size: 'guacamole config diff' lists the lines of its files that it rejects.`,
-    supervisor: `The supervisor of ${keeper} runs an older release, which cannot keep more: raise wal_keep_size.`,
+    disk: `To raise the limit, free space on the pg_wal disk of ${keeper}.`,
+    configuration: `PostgreSQL on ${keeper} has not applied a higher wal_keep_size. 'guacamole config diff' lists the configuration lines that it rejects.`,
+    supervisor: `The supervisor of ${keeper} runs an older release, which cannot retain more WAL automatically. Raise wal_keep_size.`,
   }[kept.limitedBy];
   return {
-    text: `${name} needs the last ${renderBytes(kept.behindBytes)} of WAL, and ${keeper} can keep ${renderBytes(kept.limitBytes)} for it. Beyond that ${name} needs the archive or a clone.`,
+    text: `${name} is ${renderBytes(kept.behindBytes)} of WAL behind, and ${keeper} can retain at most ${renderBytes(kept.limitBytes)} for it. Beyond that, ${name} needs the WAL archive or a new clone.`,
     hint: stopped === undefined ? remedy : `${start} lets it catch up. ${remedy}`,
   };
 }

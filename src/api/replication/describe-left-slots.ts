@@ -14,8 +14,8 @@ export function describeLeftSlots(snapshot: ClusterSnapshot): Warning[] {
       code: "publisher-keeps-slot",
       about,
       reporters: [],
-      text: `The subscription ${left.subscription} in ${left.database} is dropped, but its slot ${about} may still keep WAL there: ${why}.`,
-      hint: `guacamole tries again, and drops it if it is provably the same slot. If nobody needs it, you can run there: ${dropSlotsSql([left.slot])}. If that server is gone for good, or the slot is to stay: 'guacamole confirm left-slots'.`,
+      text: `The subscription ${left.subscription} in ${left.database} was dropped, but its replication slot ${about} may still retain WAL there: ${why}.`,
+      hint: `guacamole retries, and drops the slot once it can verify that it is the same one. To drop it yourself, run on the publisher: ${dropSlotsSql([left.slot])}. If that server is gone for good, or the slot should stay, run 'guacamole confirm left-slots'.`,
     };
   });
 }

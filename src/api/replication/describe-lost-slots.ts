@@ -4,7 +4,7 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-const PREVENTION = "A larger max_slot_wal_keep_size lets it stay away longer.";
+const PREVENTION = "Raise max_slot_wal_keep_size to allow longer outages.";
 
 export function describeLostSlots(snapshot: ClusterSnapshot): Warning[] {
   const { reign, spec } = snapshot.state;
@@ -23,18 +23,18 @@ export function describeLostSlots(snapshot: ClusterSnapshot): Warning[] {
   return [
     ...physical.map(({ name }) => ({
       about: name,
-      text: `PostgreSQL on ${primary} has removed WAL that the replication slot ${name} was keeping. The slot is made anew, but its user cannot continue where it was.`,
-      hint: `Let it begin anew: a backup tool with a new base backup, a standby with a new copy. ${PREVENTION} If nothing needs the slot: 'guacamole slot remove ${name}'.`,
+      text: `PostgreSQL on ${primary} has removed WAL that the replication slot ${name} was retaining. guacamole recreates the slot, but its client cannot resume where it stopped.`,
+      hint: `Reinitialize that client: a backup tool or a standby needs a new base backup. ${PREVENTION} If nothing needs the slot, run 'guacamole slot remove ${name}'.`,
     })),
     ...byHand.map(({ name }) => ({
       about: name,
-      text: `PostgreSQL on ${primary} has invalidated the replication slot ${name}. It keeps no WAL any more, and its user cannot continue where it was.`,
-      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}. If it is still needed, 'guacamole slot add ${name}' makes it on every member; its user has to begin anew, a backup tool with a new base backup. ${PREVENTION}`,
+      text: `PostgreSQL on ${primary} has invalidated the replication slot ${name}. It no longer retains WAL, and its client cannot resume where it stopped.`,
+      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}. If it is still needed, 'guacamole slot add ${name}' creates it on every member; its client must then start over (a backup tool needs a new base backup). ${PREVENTION}`,
     })),
     ...logical.map(({ name, database }) => ({
       about: name,
       text: `PostgreSQL on ${primary} has invalidated the logical replication slot ${name} of database ${database}. Its consumer gets no more changes.`,
-      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}, and have the consumer copy everything anew, with a new slot. ${PREVENTION}`,
+      hint: `Run SELECT pg_drop_replication_slot('${name}') on ${primary}, and resynchronize the consumer from scratch with a new slot. ${PREVENTION}`,
     })),
   ].map((warning) => ({ code: "slot-lost", ...warning }));
 }

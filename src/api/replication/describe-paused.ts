@@ -7,20 +7,20 @@ import type { Warning } from "../status/warning.ts";
 const NAMED_MAX = 10;
 const CAUSES = {
   restore: {
-    what: "restore or a promotion with a loss",
-    why: "what the publisher sent for the commits that were given up does not come again",
+    what: "restore or a promotion with data loss",
+    why: "the publisher does not resend the changes that were in the discarded commits",
   },
   "accepted-loss": {
-    what: "failover with a loss",
-    why: "what the publisher sent in the lost commits does not come again",
+    what: "failover with data loss",
+    why: "the publisher does not resend the changes that were in the lost commits",
   },
   "major-rollback": {
     what: "rollback",
-    why: "what the publisher sent to the newer major does not come again",
+    why: "the publisher does not resend the changes that it sent after the major upgrade",
   },
   "major-upgrade": {
     what: "major upgrade",
-    why: "pg_upgrade has kept neither their positions nor their lists of tables",
+    why: "pg_upgrade preserved neither their replication positions nor their table lists",
   },
 } as const;
 
@@ -54,7 +54,7 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
     return {
       code: "subscriptions-paused" as const,
       about: isInState(snapshot, first) ? "declared" : "undeclared",
-      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${why}. Publishers keep WAL for them meanwhile.`,
+      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${why}. Their publishers retain WAL for them meanwhile.`,
       hint: waysOut(snapshot, first),
     };
   });
@@ -68,12 +68,12 @@ function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
   const { database, name } = place;
   const [anew, goOn] = isInState(snapshot, place)
     ? [
-        `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
-        `To go on without these changes: 'guacamole subscription resume ${database} ${name}'.`,
+        `To resynchronize: 'guacamole subscription drop ${database} ${name}', wait until it is gone, truncate its tables, and create it again with 'guacamole subscription set'.`,
+        `To resume without the missing changes: 'guacamole subscription resume ${database} ${name}'.`,
       ]
     : [
-        "For a new copy: drop it, empty its tables, and create it again.",
-        `To go on without these changes, in ${database}: ALTER SUBSCRIPTION ${sqlName(name)} ENABLE.`,
+        "To resynchronize: drop the subscription, truncate its tables, and create it again.",
+        `To resume without the missing changes, in ${database}: ALTER SUBSCRIPTION ${sqlName(name)} ENABLE.`,
       ];
   // Without its list of tables it would throw away all that it receives.
   return snapshot.state.restorePause?.reason === "major-upgrade" ? anew : `${anew} ${goOn}`;

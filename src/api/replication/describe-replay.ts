@@ -37,8 +37,8 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
         {
           code: "replay-stuck",
           member: name,
-          text: `${name} has WAL that it does not replay. After a failover it could neither take over nor follow the new primary.`,
-          hint: `Check the disk with its data, and its startup process. 'guacamole member restart ${name}' starts replay anew.`,
+          text: `${name} has received WAL, but replay is stuck. After a failover it could neither be promoted nor replicate from the new primary.`,
+          hint: `Check its data disk and PostgreSQL's startup process. 'guacamole member restart ${name}' restarts replay.`,
         },
       ];
     if (postgres.isHeldUp !== true || isReceiving(postgres) || postgres.late !== undefined)
@@ -47,8 +47,8 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
       {
         code: "replay-held-up",
         member: name,
-        text: `${name} receives no WAL, because a query holds up replay there. ${WHEN_NEEDED}`,
-        hint: `It connects when that query has ended; pg_stat_activity on ${name} lists the sessions.`,
+        text: `${name} receives no WAL, because a query blocks WAL replay there. ${WHEN_NEEDED}`,
+        hint: `It resumes streaming when that query ends. pg_stat_activity on ${name} lists the sessions.`,
       },
     ];
   });
@@ -64,13 +64,13 @@ function describeSlowReplay(snapshot: ClusterSnapshot, member: Member, postgres:
     {
       code: "replay-slow",
       member: name,
-      text: `${name} ${wordForecast(forecastReplay(postgres))}. Writes would wait that long after a failover in which it takes over or must acknowledge.`,
-      hint: `Write more slowly, or look at the disk, the memory and long queries of ${name}. 'guacamole explain' says how long writes would stop now.`,
+      text: `${name} ${wordForecast(forecastReplay(postgres))}. Writes would wait that long after a failover in which it is promoted or becomes the synchronous standby.`,
+      hint: `Reduce the write load, or check the disk, memory and long-running queries on ${name}. 'guacamole explain' estimates the downtime of a failover now.`,
     },
   ];
 }
 
-const WHEN_NEEDED = "guacamole ends that only if commits need this standby.";
+const WHEN_NEEDED = "guacamole intervenes only if commits have to wait for this standby.";
 
 function isReceiving({ walReceiver }: StandbyStatus): boolean {
   return walReceiver?.status === "streaming";
@@ -86,8 +86,8 @@ function lowerLimit({ limits }: MemberStatus, primary: MemberStatus | null): str
 function describePause(name: string, postgres: StandbyStatus, limit: string | undefined): Warning {
   const paused =
     isReceiving(postgres) || postgres.late !== undefined
-      ? `${name} ${isReceiving(postgres) ? "receives WAL" : "runs"}, but replay is paused there: it shows the data of that moment.`
-      : `${name} receives no WAL, because replay is paused there: it shows the data of that moment. ${WHEN_NEEDED}`;
+      ? `${name} ${isReceiving(postgres) ? "receives WAL" : "runs"}, but replay is paused there: queries see the data as of the pause.`
+      : `${name} receives no WAL, because replay is paused there: queries see the data as of the pause. ${WHEN_NEEDED}`;
   return {
     code: "replay-paused",
     member: name,
@@ -95,6 +95,6 @@ function describePause(name: string, postgres: StandbyStatus, limit: string | un
     hint:
       limit === undefined
         ? `SELECT pg_wal_replay_resume() on ${name} continues it.`
-        : `'guacamole member restart ${name}' continues it.`,
+        : `'guacamole member restart ${name}' resumes replay.`,
   };
 }

@@ -22,33 +22,33 @@ export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): Warning
         code: "subscription-unmet" as const,
         about,
         text: `In ${database}: ${detail}`,
-        hint: "'guacamole subscription list' shows where it stands.",
+        hint: "'guacamole subscription list' shows its state.",
       };
     if (kind === "stalled")
       return {
         code: "subscription-stalled" as const,
         about,
         text: `The subscription ${name} in ${database} makes no progress: ${detail}.`,
-        hint: "Its publisher keeps WAL for it meanwhile. PostgreSQL's log on the primary has the details.",
+        hint: "Its publisher retains WAL for it meanwhile. PostgreSQL's log on the primary has the details.",
       };
     if (kind === "exposed")
       return {
         code: "subscription-lends-superuser" as const,
         about,
-        text: `The subscription ${name} in ${database} may run code of these tables as the superuser: ${detail}.`,
-        hint: "Remove that code, or read it and give the tables and their functions to a superuser. From PostgreSQL 16 on, a declared subscription runs without powers if no powerful role owns any of its tables.",
+        text: `The subscription ${name} in ${database} may run code attached to these tables, such as triggers or index expressions, as superuser: ${detail}.`,
+        hint: "Remove that code, or review it and make a superuser the owner of the tables and their functions. From PostgreSQL 16 on, a managed subscription runs unprivileged if no privileged role owns any of its tables.",
       };
     if (kind === "exposed-source")
       return {
         code: "subscription-lends-superuser" as const,
         about: `the source of ${about}`,
-        text: `A first copy by the subscription ${name} in ${database} may run code of these published tables as the superuser: ${detail}.`,
-        hint: "Remove that code, or read it and give the tables and their functions to a superuser. Or name the members and a role that is no superuser in --from.",
+        text: `The initial table sync of the subscription ${name} in ${database} may run code attached to these published tables as superuser: ${detail}.`,
+        hint: "Remove that code, or review it and make a superuser the owner of the tables and their functions. Or subscribe as a non-superuser: give the members' addresses in --from, and the role in --user.",
       };
     return {
       code: "subscription-unsafe" as const,
       about,
-      text: `The subscription ${name} in ${database} confirms changes that no standby has yet. A failover loses them, and its publisher does not send them again.`,
+      text: `The subscription ${name} in ${database} confirms changes to its publisher before any standby has them. A failover loses them, and its publisher does not send them again.`,
       hint: `In ${database}: ALTER SUBSCRIPTION ${sqlName(name)} SET (synchronous_commit = on).`,
     };
   });

@@ -133,7 +133,7 @@ export const subscriptionRoutes = [
     group: "replication",
     summary: "Resume a subscription that a restore has paused",
     description:
-      "What the publisher sent between the restored moment and the restore stays missing. For a new copy, drop the subscription, empty its tables, and create it again.",
+      "What the publisher sent between the recovery target and the restore stays missing. To resynchronize, drop the subscription, truncate its tables, and create it again.",
     params: PLACE,
     answers: { 200: SubscriptionSchema },
     change: resume,
@@ -233,14 +233,14 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
   if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
     throw conflict(
       "not-paused",
-      `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
-      "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
+      `The subscription '${name.slice(0, 80)}' in the database '${database.slice(0, 80)}' cannot be resumed with this command: it is not managed by guacamole, or was not paused by a restore. Nothing was changed.`,
+      "'guacamole status' lists the subscriptions that a restore has paused. To end any other pause, use 'guacamole subscription set' with '--state running'.",
     );
   if (state.restorePause?.reason === "major-upgrade")
     throw conflict(
       "not-paused",
-      `The subscription '${name}' has lost its list of tables in the major upgrade, and would throw away all that it receives. Nothing was changed.`,
-      `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
+      `The subscription '${name}' lost its table list in the major upgrade, and would discard every change that it receives. Nothing was changed.`,
+      `To resynchronize: 'guacamole subscription drop ${database} ${name}', wait until it is gone, truncate its tables, and create it again with 'guacamole subscription set'.`,
     );
   const { since: _, ...kept } = present;
   const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
@@ -258,7 +258,7 @@ async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, datab
   if (report?.ok !== true)
     throw conflict(
       "database-unknown",
-      `The primary cannot be asked whether the database '${shown}' exists. Nothing was changed.`,
+      `The primary cannot be queried to check that the database '${shown}' exists. Nothing was changed.`,
       "'guacamole status' shows why.",
     );
   const { databases } = report.value;
@@ -266,7 +266,7 @@ async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, datab
   throw notFound(
     "database-unknown",
     `There is no database '${shown}'. Nothing was changed.`,
-    `There are: ${databases.join(", ")}.`,
+    `Existing databases: ${databases.join(", ")}.`,
   );
 }
 
@@ -373,7 +373,7 @@ function requireEntry<Entry extends Place>(all: readonly Entry[], field: Field, 
 function unknownEntry(field: Field, { database, name }: Place, names: readonly string[] = []): ApiProblem {
   return notFound(
     "replication-unknown",
-    `No ${NOUNS[field]} '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}' is declared.${didYouMean(name, names)}`,
-    `'guacamole ${field === "logicalSlots" ? "slot" : NOUNS[field]} list' shows the declared ones; others are left alone.`,
+    `guacamole manages no ${NOUNS[field]} '${name.slice(0, 80)}' in the database '${database.slice(0, 80)}'.${didYouMean(name, names)}`,
+    `'guacamole ${field === "logicalSlots" ? "slot" : NOUNS[field]} list' shows the managed ones; guacamole does not touch others.`,
   );
 }

@@ -157,7 +157,7 @@ function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): vo
     if (late?.replayedAtMs == null || !hasPassed(late, untilMs)) continue;
     throw contradiction(
       `delays.${name}.until`,
-      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later moment, or restore a backup (docs/guide/backups.md)`,
+      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later time, or restore a backup (docs/guide/backups.md)`,
     );
   }
 }
@@ -177,7 +177,7 @@ function requireFreeSlotNames(names: readonly string[]): void {
   if (taken !== undefined)
     throw contradiction(
       `slots.${taken}`,
-      `names that begin with '${MEMBER_SLOT_PREFIX}' are those of members: choose another one`,
+      `names that begin with '${MEMBER_SLOT_PREFIX}' are reserved for the members' own slots: choose another name`,
     );
 }
 
@@ -194,6 +194,6 @@ function requireAcknowledging(after: ClusterState, field: string): void {
   if (able.length >= Math.min(needed, standbys.length)) return;
   throw contradiction(
     field,
-    `a commit waits for ${needed} ${needed === 1 ? "standby" : "standbys"}, and only ${able.length} would follow the primary at once. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys')`,
+    `a commit waits for ${needed} ${needed === 1 ? "standby" : "standbys"}, and only ${able.length} would stream from the primary directly and without delay. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys N')`,
   );
 }

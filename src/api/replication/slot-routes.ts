@@ -67,7 +67,7 @@ function changeSlots(call: ClusterCall, slots: readonly string[]) {
 function tooMany(): ApiProblem {
   return conflict(
     "too-many-slots",
-    `${SLOTS_MAX} replication slots are declared already, which is the maximum. Nothing was changed.`,
+    `guacamole already manages ${SLOTS_MAX} replication slots, which is the maximum. Nothing was changed.`,
     "'guacamole slot list' shows which are unused.",
   );
 }
@@ -75,7 +75,7 @@ function tooMany(): ApiProblem {
 function unknownSlot(slots: readonly string[]): ApiProblem {
   return notFound(
     "slot-unknown",
-    "No replication slot is declared under this name.",
-    slots.length === 0 ? "None is declared." : `Declared are: ${slots.join(", ")}.`,
+    "guacamole manages no replication slot of this name.",
+    slots.length === 0 ? "There are no managed slots." : `Managed slots: ${slots.join(", ")}.`,
   );
 }

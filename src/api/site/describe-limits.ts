@@ -19,7 +19,7 @@ export function noticesOfLimits(
   if (names === "") return [];
   return [
     theirs === null
-      ? `${names}: the site ${site} does not tell its limits now. A member there that has less restarts by itself when the new value arrives in the WAL.`
-      : `${names}: the site ${site} has less. At a restart here it takes the new value by itself, and restarts its members, one after the other, before the primary.`,
+      ? `${names}: the site ${site} does not report its values at present. A member there with a lower value restarts automatically when the new value arrives in the WAL.`
+      : `${names}: the site ${site} has a lower value. When you restart this site, that site first applies the new value and restarts its members one at a time, before the primary here restarts.`,
   ];
 }

@@ -14,7 +14,7 @@ export interface Apart {
   readonly hint: string;
 }
 
-const BY_ITSELF = "It goes on by itself.";
+const BY_ITSELF = "No action is needed.";
 
 /** Null: both have the same data, or a halt says more. */
 export function describeMajorsApart(snapshot: ClusterSnapshot): Apart | null {
@@ -28,26 +28,26 @@ export function describeMajorsApart(snapshot: ClusterSnapshot): Apart | null {
     return following == null ? ofWriter(snapshot, name, other, seen) : ofFollower(snapshot, name, other);
   if (following == null ? !isPausedForUpgrade(state) : seen?.isUpgrading !== true) return null;
   const who = following == null ? "This site" : `The site ${name}`;
-  return { text: `${who} has stopped its primary to change its major, so no WAL passes.`, hint: BY_ITSELF };
+  return { text: `${who} has stopped its primary for a major upgrade, and sends no WAL.`, hint: BY_ITSELF };
 }
 
 function ofWriter({ state }: ClusterSnapshot, name: string, other: SiteData, seen?: LinkStatus): Apart {
   const wayBack = wayBackThere(state);
   const unheard = seen?.problem == null ? "" : ` The link has a problem: ${seen.problem}.`;
-  const noSite = "There is no current second site until it has copied anew.";
+  const noSite = "There is no up-to-date standby cluster until it has been cloned again.";
   if (wayBack !== null)
     return {
-      text: `The site ${name} keeps PostgreSQL ${other.major} as the way back until ${toInstant(wayBack.untilMs)}, ${howWhole(seen?.keptUpTo, wayBack.from)}, and receives nothing. ${noSite}${unheard}`,
-      hint: `'guacamole postgres finish' ends the way back, and ${name} copies anew by itself.`,
+      text: `The site ${name} keeps PostgreSQL ${other.major} for a rollback until ${toInstant(wayBack.untilMs)}, ${howWhole(seen?.keptUpTo, wayBack.from)}, and receives no WAL. ${noSite}${unheard}`,
+      hint: `'guacamole postgres finish' ends the rollback window; ${name} is then cloned again automatically.`,
     };
   return state.link?.own.data?.upgradedFrom?.systemIdentifier === other.systemIdentifier
     ? {
-        text: `The site ${name} has PostgreSQL ${other.major} still, and is to copy this one. ${noSite}${unheard}`,
-        hint: `'guacamole status' on ${name} shows how far it is, or what it waits for.`,
+        text: `The site ${name} still has PostgreSQL ${other.major}, and will be cloned again from this site. ${noSite}${unheard}`,
+        hint: `'guacamole status' on ${name} shows its progress, or what it waits for.`,
       }
     : {
-        text: `The site ${name} keeps its data of PostgreSQL ${other.major}, and cannot follow with it. ${noSite}${unheard}`,
-        hint: `'guacamole status' on ${name} says what only that site has, and how it follows again.`,
+        text: `The site ${name} keeps its data of PostgreSQL ${other.major}, and cannot replicate from this site with that data. ${noSite}${unheard}`,
+        hint: `'guacamole status' on ${name} shows which data exists only there, and how to resume replication.`,
       };
 }
 
@@ -56,8 +56,8 @@ function ofFollower(snapshot: ClusterSnapshot, name: string, other: SiteData): A
   const wayBack = wayBackHere(state);
   if (wayBack !== null)
     return {
-      text: `The site ${name} was upgraded to PostgreSQL ${wayBack.to} at ${toInstant(wayBack.from.atMs)}. This site keeps its data as the way back, ${howWhole(walOf(snapshot), wayBack.from)}. It serves reads of that, and receives nothing.`,
-      hint: `It copies anew by itself after 'guacamole postgres finish' on ${name}, or at ${toInstant(wayBack.untilMs)}.`,
+      text: `The site ${name} was upgraded to PostgreSQL ${wayBack.to} at ${toInstant(wayBack.from.atMs)}. This site keeps its old data for a rollback, ${howWhole(walOf(snapshot), wayBack.from)}. It serves reads from that data, and receives no WAL.`,
+      hint: `This site is cloned again automatically after 'guacamole postgres finish' on ${name}, or at ${toInstant(wayBack.untilMs)}.`,
     };
   const headId = state.following?.headId ?? snapshot.selfId;
   const head = memberName(state, headId);
@@ -66,29 +66,29 @@ function ofFollower(snapshot: ClusterSnapshot, name: string, other: SiteData): A
     status === null
       ? `${head} does not answer`
       : status.source?.primary === null
-        ? `${head} reaches no primary there to copy`
+        ? `${head} cannot reach a primary there to clone`
         : status.work?.kind === "clone"
-          ? `${head} copies it`
-          : `${head} is to copy it (${status.detail ?? status.reason})`;
+          ? `${head} is cloning it`
+          : `${head} has yet to clone it (${status.detail ?? status.reason})`;
   const keepers = state.members.filter(({ id }) => {
     const seen = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
     return seen !== null && hasOwnData(state, seen);
   });
   const kept =
     keepers.length === 0
-      ? "No member is seen to have this site's own data"
-      : `Until that copy is whole this site keeps its own data, on ${keepers.map((each) => each.name).join(", ")}, and receives nothing`;
+      ? "No reachable member has this site's old data"
+      : `Until that clone is complete, this site keeps its old data on ${keepers.map((each) => each.name).join(", ")}, and receives no WAL`;
   return {
     text: `The site ${name} has PostgreSQL ${other.major}, and ${how}. ${kept}.`,
     hint:
       status?.source?.primary === null
-        ? `It goes on when ${name} is back. If that site is lost, 'guacamole site promote' says what would be lost.`
-        : `${BY_ITSELF} The other members then copy ${head}.`,
+        ? `The clone continues when ${name} is back. If that site is lost, 'guacamole site promote --dry-run' shows what a promotion would lose.`
+        : `${BY_ITSELF} The other members are then cloned from ${head}.`,
   };
 }
 
 function howWhole(kept: Position | null | undefined, { history, endLsn }: UpgradedFrom): string {
-  if (kept == null) return "with WAL of which it is not known how far it reaches";
+  if (kept == null) return "with WAL up to an unknown position";
   if (kept.timeline !== history.timeline)
     return `with WAL that ends on timeline ${kept.timeline}, not ${history.timeline}`;
   return kept.lsn > endLsn

@@ -23,7 +23,7 @@ export function describeTrial(site: string, trial: SiteTrial | null | undefined)
       state: "untried",
       triedAgoMs: null,
       checks: [],
-      text: `It is not known whether ${site} has what it needs as the writer: it has reported no trial.`,
+      text: `It is not known whether ${site} is ready to become the primary site: it has reported no readiness test.`,
     };
   const isStale = trial.ageMs > TRIAL_STALE_MS;
   const checks = trial.checks.map(({ subject, state, text }) => ({
@@ -41,24 +41,24 @@ export function describeTrial(site: string, trial: SiteTrial | null | undefined)
     return {
       state: "lacking",
       ...result,
-      text: `${site} would lack something as the writer (tried ${when}): ${lacking}.`,
+      text: `${site} is not fully ready to become the primary site (tested ${when}). Failed: ${lacking}.`,
     };
   if (isStale)
     return {
       state: "untried",
       ...result,
-      text: `It is not known whether ${site} still has what it needs as the writer: its last trial was ${when}.`,
+      text: `It is not known whether ${site} is still ready to become the primary site: its last readiness test was ${when}.`,
     };
   if (untried !== "")
     return {
       state: "untried",
       ...result,
-      text: `${site} has what it needs as the writer, as far as that was tried (${when}). Not tried: ${untried}.`,
+      text: `${site} is ready to become the primary site, as far as that could be tested (${when}). Not tested: ${untried}.`,
     };
   return {
     state: "ready",
     ...result,
-    text: `${site} has what it needs as the writer. Tried ${when}: ${subjects("ready")}.`,
+    text: `${site} is ready to become the primary site. Tested ${when}: ${subjects("ready")}.`,
   };
 }
 
@@ -81,6 +81,6 @@ export function describeUnreadySite(snapshot: ClusterSnapshot): Warning[] {
       about: subject,
       reporters,
       text,
-      hint: "That site would lack this after a handover or a promotion. It tries again by itself; 'guacamole site show' has the whole list.",
+      hint: "That site would lack this after a site switchover or a promotion. The test is repeated automatically; 'guacamole site show' lists all results.",
     }));
 }

@@ -50,12 +50,12 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
     status === null
       ? `${head} does not answer`
       : look !== undefined && found === null
-        ? `no host of the source accepts writes, as far as ${head} can see (${hosts})`
+        ? `${head} finds no host of the source that accepts writes (${hosts})`
         : found !== null && found.timeline < history.timeline
-          ? `${found.address} is on timeline ${found.timeline}, and this site has timeline ${history.timeline} already`
+          ? `${found.address} is on timeline ${found.timeline}, but this site is already on timeline ${history.timeline}`
           : found !== null && found.systemIdentifier !== state.systemIdentifier
-            ? `${found.address} has other data: its system identifier is ${found.systemIdentifier}`
-            : `${head} does not stream: ${isSilent ? "the source has fallen silent" : (status.detail ?? status.reason)}`;
+            ? `${found.address} is a different database cluster: its system identifier is ${found.systemIdentifier}`
+            : `${head} is not streaming: ${isSilent ? "the source is not responding" : (status.detail ?? status.reason)}`;
   const problem = halt ?? (isStreaming === true || ending !== null ? null : why);
   const whom =
     other === null
@@ -74,10 +74,10 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
     problem,
     text:
       ending !== null
-        ? `This site has stopped following ${whom}, and is getting a primary.`
+        ? `This site has stopped replicating from ${whom}, and is being promoted.`
         : halt === undefined
-          ? `This site follows ${whom}: ${how}.`
-          : `This site has stopped following ${whom}: ${halt}. 'guacamole site promote' goes on with this site's data, and 'guacamole site set --anew' replaces it by the source's.`,
+          ? `This site is a standby cluster of ${whom}: ${how}.`
+          : `This site has stopped replicating from ${whom}: ${halt}. 'guacamole site promote' makes this site writable with its own data; 'guacamole site set --anew' discards that data and clones the source again.`,
   };
 }
 
@@ -89,7 +89,7 @@ function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
   const problem =
     other === null ? null : seen === undefined ? "no member has reported on the link" : seen.problem;
   const how =
-    problem ?? (lagBytes === null ? "it does not stream" : `it streams, ${renderBytes(lagBytes)} behind`);
+    problem ?? (lagBytes === null ? "it is not streaming" : `it streams, ${renderBytes(lagBytes)} behind`);
   const isCeded = link.own.offer !== null;
   return {
     role: isCeded ? "ceded" : "primary",
@@ -103,10 +103,10 @@ function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
     problem,
     text:
       other === null
-        ? "A link for a second site is made, and no site has used it."
+        ? "A link token for a standby cluster was created, and no site has used it."
         : isCeded
-          ? `This site has stopped for the site ${other}, and waits for its answer${problem === null ? "" : `: ${problem}`}.`
-          : `The site ${other} is to follow this one: ${how}.`,
+          ? `This site has stopped its primary for a site switchover to ${other}, and is waiting for that site's answer${problem === null ? "" : `: ${problem}`}.`
+          : `The site ${other} is this site's standby cluster: ${how}.`,
   };
 }
 
@@ -124,13 +124,13 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
     const what =
       sign === "writes"
         ? "has a primary of its own"
-        : "has removed the link too, as only a site with a primary can";
+        : "has removed the link too, which only a site with a primary can do";
     return {
       code: "unlinked-site-writes",
       about: id,
       reporters: [],
-      text: `The site ${other.name}, which was unlinked from this one, ${what}. Both may accept writes, and their data grows apart.`,
-      hint: "If that is a mistake, move the clients to one site, save what only the other has, and stop its hosts. If the two are to be independent: 'guacamole confirm unlinked-site'.",
+      text: `The site ${other.name}, which was unlinked from this one, ${what}. Both may accept writes, so their data can diverge (split brain).`,
+      hint: "If that is a mistake, move the clients to one site, save what only the other has, and stop its hosts. If the two should be independent, run 'guacamole confirm unlinked-site'.",
     };
   });
 }
@@ -142,7 +142,7 @@ function describeUncompared(snapshot: ClusterSnapshot): Warning[] {
   const primary = statusOf(snapshot, following.headId)?.source?.primary;
   if (primary?.hidesWal !== true) return [];
   const { user } = following.source;
-  const text = `${whyUncompared(user)}. Following goes on.`;
+  const text = `${whyUncompared(user)}. Replication continues.`;
   return [{ code: "source-uncompared", reporters: [], text, hint: howToCompare(user, primary.address) }];
 }
 
@@ -166,7 +166,7 @@ function describeStream(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
     otherData(snapshot.state) !== null
       ? "Its members serve reads, so save what you need first, for example with pg_dump."
       : site.role === "standby"
-        ? "Check the source, and the way to it. If it is lost, 'guacamole site promote' says what would be lost."
-        : `Run 'guacamole status' on ${site.other}. If that site is gone for good: 'guacamole site unlink'.`;
+        ? "Check the source, and the network path to it. If it is lost, 'guacamole site promote --dry-run' shows what a promotion would lose."
+        : `Run 'guacamole status' on ${site.other}. If that site is gone for good, run 'guacamole site unlink'.`;
   return [{ code: "site-not-streaming", reporters: [], text: site.text, hint }];
 }

@@ -71,7 +71,7 @@ export const handoverRoutes = [
           `The site ${other.name} cannot take over now: ${objections.join("; ")}.`,
           checked.objections.length > 0
             ? "Nothing was changed. 'guacamole status' on both sites shows what they wait for."
-            : "Nothing was changed. Remove that cause, and try again. With --leave-slots the slots without a copy end, and their consumers have to copy everything anew.",
+            : "Nothing was changed. Remove that cause, and try again. With --leave-slots, the slots that are not synchronized are lost, and their consumers must resynchronize from scratch.",
         );
       if (query.dryRun !== "true")
         await askHook(ports, snapshot, reign, parseMemberName(other.name).ok ? other.name : "other-site");
@@ -134,13 +134,13 @@ async function check(
       "No other site is linked to this cluster.",
       following == null
         ? "'guacamole site link' links one."
-        : "To leave a source that is no site of a link, stop it and run 'guacamole site promote' here.",
+        : "To take over from a source that is not a linked guacamole site, stop the source and run 'guacamole site promote' here.",
     );
   const { other } = link;
   if (following != null)
     throw conflict(
       "following",
-      `This site follows ${other.name}, and a handover begins on the site that accepts writes.`,
+      `This site is a standby cluster of ${other.name}, and a site switchover must be started on the primary site.`,
       `Run 'guacamole site handover' there (${other.apiAddresses.join(", ")}). If that site is lost, run 'guacamole site promote' here.`,
     );
   const reign = requireReign(snapshot, "to hand over");
@@ -195,7 +195,7 @@ async function askOtherSite(
     const answer = await exchangeWith(ports.siteRoute, link, address, request, deadlineMs);
     if (answer.ok) {
       const {
-        objections = ["it does not say whether it is ready"],
+        objections = ["it did not report whether it is ready"],
         notices = [],
         copies,
         trial,
@@ -215,17 +215,17 @@ async function askOtherSite(
 }
 
 function objectionsOf({ awaited }: Carriage): readonly string[] {
-  return awaited.map(({ name, why }) => `the logical slot ${name} could not go on there (${plain(why)})`);
+  return awaited.map(({ name, why }) => `the logical slot ${name} would be lost there (${plain(why)})`);
 }
 
 function slotNotices({ carried, awaited }: Carriage, isLeaving: boolean): readonly string[] {
   const left = isLeaving ? awaited.map(({ name }) => name) : [];
   return [
-    ...(carried.length === 0 ? [] : [`These logical slots go on there: ${carried.join(", ")}.`]),
+    ...(carried.length === 0 ? [] : [`These logical slots remain usable there: ${carried.join(", ")}.`]),
     ...(left.length === 0
       ? []
       : [
-          `These logical slots have no complete copy there and end, so their consumers have to copy everything anew: ${left.join(", ")}.`,
+          `These logical slots are not fully synchronized there and will be lost, so their consumers must resynchronize from scratch: ${left.join(", ")}.`,
         ]),
   ];
 }
@@ -240,10 +240,10 @@ function noticesOf({ spec }: ClusterState): string[] {
     ...(rules.length === 0
       ? []
       : [
-          `These rules for connections name members of this site: ${rules.join(", ")}. On the other site those that reject apply to every member, and the others to none.`,
+          `These pg_hba.conf rules name members of this site: ${rules.join(", ")}. On the other site those that reject apply to every member, and the others to none.`,
         ]),
     ...(slots.length === 0
       ? []
-      : [`These replication slots do not reach the other site: ${slots.join(", ")}.`]),
+      : [`These replication slots are not carried over to the other site: ${slots.join(", ")}.`]),
   ];
 }

@@ -19,7 +19,7 @@ export async function slotsToCarry(
 ): Promise<Result<readonly LogicalSlot[], string>> {
   if (!carriesSlots(state)) return ok([]);
   const seen = await ports.ask(primaryId, LOGICAL_SLOTS, null);
-  if (!seen.ok) return err(`this site's primary does not say which logical slots it has (${seen.error})`);
+  if (!seen.ok) return err(`this site's primary did not report its logical slots (${seen.error})`);
   const { version, logical } = seen.value;
   return ok(whyNoCopies(version) === null ? logical.filter(({ isKept, isLost }) => isKept && !isLost) : []);
 }
@@ -40,10 +40,10 @@ export function describeUncopied(snapshot: ClusterSnapshot): Warning[] {
     return {
       code: "slot-not-copied",
       about: name,
-      text: `The logical slot ${name} has no complete copy on ${places.join(", ")}. Its consumer could not go on there.`,
+      text: `The logical slot ${name} is not fully synchronized to ${places.join(", ")}. Its consumer could not resume there after a promotion.`,
       hint: isActive
-        ? "A copy is complete within a minute, once the consumer has confirmed what is written now. If it is not, PostgreSQL's log there has the cause."
-        : "Start its consumer: a copy is complete only once that has confirmed what is written now.",
+        ? "Synchronization completes within a minute after the consumer has confirmed the current WAL position. If it does not, PostgreSQL's log there shows the cause."
+        : "Start its consumer: synchronization completes only after the consumer has confirmed the current WAL position.",
     };
   });
 }

@@ -88,7 +88,7 @@ export async function exchangeWith(
   const { hba = [], identMaps = [] } = mirror?.access ?? {};
   const wrong = [...hba.map(checkRule), ...identMaps.map(checkIdentMap)].find((each) => !each.ok);
   return wrong?.ok === false
-    ? err({ why: `one of its rules is not valid here: ${plain(wrong.error)}`, isRefusal: false })
+    ? err({ why: `one of its pg_hba.conf rules is not valid here: ${plain(wrong.error)}`, isRefusal: false })
     : answer;
 }
 

@@ -20,7 +20,7 @@ export function parseLinkToken(text: string): Result<JoinTokenParts, string> {
   const match = LINK_TOKEN.exec(text);
   if (match === null)
     return err(
-      "this is not a link token (they look like gcm_link.ID.SECRET.FINGERPRINT); 'guacamole site link' on the first site creates one",
+      "this is not a link token (they look like gcm_link.ID.SECRET.FINGERPRINT); 'guacamole site link' on the primary site creates one",
     );
   return ok({ id: match[1] ?? "", secret: match[2] ?? "", caFingerprint: match[3] ?? "" });
 }
@@ -51,11 +51,11 @@ export function requireInvited(ports: ApiPorts, request: Request): Link {
   if (link?.other !== null || !hasCredential(request, link))
     throw unauthorized(
       "token-invalid",
-      "The first site does not know this link token: it is wrong, used, expired or replaced.",
+      "The primary site does not know this link token: it is wrong, used, expired or replaced.",
       "'guacamole site link' there creates another one. A site has one link, which 'guacamole site unlink' removes.",
     );
   if (ports.clock.wallMs() >= (link.expiresAtMs ?? 0))
-    throw expiredToken(null, "'guacamole site link' on the first site creates another one.");
+    throw expiredToken(null, "'guacamole site link' on the primary site creates another one.");
   return link;
 }
 

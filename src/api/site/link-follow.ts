@@ -96,14 +96,14 @@ async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<Membe
   if (certificateFingerprint(state.authority.certificatePem) === token.caFingerprint)
     throw conflict(
       "site-linked",
-      "This cluster has made the token itself, and cannot follow itself.",
-      "Run the command on a host of the second site: a cluster that is formed, and not initialized.",
+      "This cluster created the token itself, and cannot be its own standby cluster.",
+      "Run the command on a host of the future standby cluster, which must be formed but not initialized.",
     );
   if (state.initialization !== null)
     throw conflict(
       "already-initialized",
-      "This cluster has data already, so it cannot become a copy of another one.",
-      "A second site begins as a cluster that is formed, and not initialized.",
+      "This cluster already has data, so it cannot become a standby cluster.",
+      "A standby cluster starts as a cluster that is formed but not initialized.",
     );
   requireUnderstood(state, { kind: "remove-link", linkId: token.id });
   const head = firstPrimary(state, selfId);
@@ -116,7 +116,7 @@ export function requireSharedPassword(state: ClusterState, first: OtherSite): vo
   if (first.sharesPassword === true || !isPasswordAsked(state)) return;
   throw conflict(
     "source-unfit",
-    `The site ${first.name} cannot be followed. With your own certificates for PostgreSQL members ask each other for a password, and ${UPGRADE_BOTH}.`,
+    `This cluster cannot replicate from the site ${first.name}. With your own certificates for PostgreSQL, members authenticate to each other with a password, and ${UPGRADE_BOTH}.`,
     "Nothing was changed, and the token stays valid.",
   );
 }
@@ -153,7 +153,7 @@ async function pinnedCa(
   throw conflict(
     "ca-fingerprint-mismatch",
     `The member at ${address} does not belong to the link token's cluster; nothing was sent to it.`,
-    "Check the address. If that cluster's certificate authority was replaced since, create another token with 'guacamole site link'. Otherwise somebody may intercept the connection.",
+    "Check the address. If that cluster's certificate authority was replaced since, create another token with 'guacamole site link'. Otherwise somebody may be intercepting the connection.",
   );
 }
 
@@ -190,7 +190,7 @@ async function introduction(
       hint ??
       (isTrial
         ? "Try again."
-        : "The token may be used now. If 'guacamole site show' there names this cluster, run 'guacamole site unlink' and 'guacamole site link' there."),
+        : "The token may have been used up. If 'guacamole site show' there names this cluster, run 'guacamole site unlink' and 'guacamole site link' there."),
   });
 }
 

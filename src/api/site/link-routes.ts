@@ -29,13 +29,13 @@ export const linkRoutes = [
       if (state.following != null)
         throw conflict(
           "following",
-          "This cluster follows a primary elsewhere, so no site can follow it: links form no chain and no circle.",
-          "Link the new site to the one that accepts writes, or promote this one first.",
+          "This cluster is a standby cluster itself, so no other site can replicate from it: links cannot be chained.",
+          "Link the new site to the primary site, or promote this one first.",
         );
       if (state.link?.other != null)
         throw conflict(
           "site-linked",
-          `This cluster is linked to the site ${state.link.other.name}, and a cluster has one link.`,
+          `This cluster is linked to the site ${state.link.other.name}, and a cluster can have only one link.`,
           "'guacamole site unlink' removes it.",
         );
       const [id, secret] = [ports.newId(), ports.newSecret()];

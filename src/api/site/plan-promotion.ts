@@ -39,15 +39,15 @@ export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot):
     number: offer.term,
     position: { epoch: reign.epoch, timeline: offer.history.timeline, lsn: offer.lsn },
     findings: [
-      `This site has stopped for ${other}, and has not heard whether that has taken over.`,
+      `This site stopped its primary for a site switchover to ${other}, and does not know whether that site has taken over.`,
       SUBSCRIPTIONS,
       ...(offer.slots === undefined
         ? []
         : [
-            `These logical slots end, since their consumers may have gone on at ${other}: ${offer.slots.join(", ")}. They have to copy everything anew.`,
+            `These logical slots are dropped, because their consumers may have continued on ${other}: ${offer.slots.join(", ")}. The consumers must resynchronize from scratch.`,
           ]),
     ],
-    loss: `if ${other} has taken over, both sites accept writes until they hear each other, and then every commit is lost that ${other} has acknowledged. ${ifBothPromoted(other)}`,
+    loss: `if ${other} has taken over, both sites accept writes until they reach each other again, and then every commit that ${other} has acknowledged is lost. ${ifBothPromoted(other)}`,
   };
 }
 
@@ -62,7 +62,7 @@ async function planEnd(
   if (best === undefined || source === null)
     throw conflict(
       "member-unsuitable",
-      "No member that may become primary runs with a copy of the data.",
+      "No member that can be promoted is running with a copy of the data.",
       "'guacamole status' shows what each one waits for.",
     );
   const { member, position, isShutdown } = best;
@@ -87,11 +87,11 @@ async function planEnd(
   const other = state.link?.other?.name;
   const findings = [
     `This site has WAL up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
-    ...(survey.ok ? hosts.map(describeHost) : [`${member.name} could not ask the source: ${survey.error}.`]),
+    ...(survey.ok ? hosts.map(describeHost) : [`${member.name} cannot query the source: ${survey.error}.`]),
     ...(primary === null && lastSeenMs !== null
       ? [`The source's primary was last seen at ${toInstant(lastSeenMs)}.`]
       : []),
-    ...(newest > position.timeline ? [`The source has gone on to timeline ${newest}.`] : []),
+    ...(newest > position.timeline ? [`The source has switched to timeline ${newest}.`] : []),
     ...doubts,
     ...lastTrialOf(snapshot),
     NOT_ALONG,
@@ -99,12 +99,12 @@ async function planEnd(
   const plan = { number: following.epoch, position, findings };
   if (isLossless) return { ...plan, loss: null };
   const which = doubts.length === 0 ? `after ${at}` : `and that is not in this site's WAL up to ${at}`;
-  const lost = `every commit that ${other ?? "the source"} has acknowledged ${which}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
+  const lost = `every commit that ${other ?? "the source"} has acknowledged ${which}, or acknowledges from now on${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
   const alive =
     other === undefined
       ? `Nothing stops the source${primary === null ? " if it comes back" : ", which accepts writes"}: keep clients away from it`
       : primary === null
-        ? `${other} stops and follows as soon as it hears this site, unless it has been unlinked. ${ifBothPromoted(other)}`
+        ? `${other} stops its primary and becomes a standby cluster as soon as it reaches this site, unless it has been unlinked. ${ifBothPromoted(other)}`
         : `${other} accepts writes now: 'guacamole site handover' there loses nothing`;
   return { ...plan, findings: [...findings, SUBSCRIPTIONS], loss: `${lost}. ${alive}` };
 }
@@ -118,15 +118,15 @@ function lossOfOtherMajor(state: ClusterState, own: Position, primary: SourcePri
   const isWhole = from !== null && own.timeline === from.history.timeline && own.lsn > from.endLsn;
   const which =
     from === null
-      ? "on its data, which is of another major"
+      ? "on its data, which is of another PostgreSQL major version"
       : `since its upgrade to PostgreSQL ${other?.major} at ${toInstant(from.atMs)}`;
   const earlier = isWhole
     ? ""
     : `, and those before that are not in this site's WAL up to ${formatPosition(own)}`;
-  return `every commit that ${name} has acknowledged ${which}, or still will${earlier}. ${name} stops its primary as soon as it hears this site, and keeps its data for reading until 'guacamole site set --anew' there`;
+  return `every commit that ${name} has acknowledged ${which}, or acknowledges from now on${earlier}. ${name} stops its primary as soon as it reaches this site, and keeps its data for reading until 'guacamole site set --anew' there`;
 }
 
-const NOT_ALONG = "Replication slots and the contents of unlogged tables have not come along.";
+const NOT_ALONG = "Replication slots and the contents of unlogged tables were not replicated to this site.";
 
 const SUBSCRIPTIONS =
   "If the data has subscriptions, they are paused before any of them runs: their publishers do not send the lost changes again.";
@@ -143,7 +143,7 @@ function lastTrialOf(snapshot: ClusterSnapshot): readonly string[] {
 }
 
 function ifBothPromoted(other: string | undefined): string {
-  return `If an operator promotes ${other} too, either site may be the one that gives way`;
+  return `If an operator promotes ${other} too, either site may be the one that is demoted`;
 }
 
 /** Of the members that may become primary, the furthest first. */
@@ -182,7 +182,7 @@ function describeHost({ address, state, problem, position }: SourceHost): string
     standby: `is a standby${position === undefined ? "" : `, with WAL up to ${formatPosition(position)}`}`,
     refused: "has no server listening",
     silent: "does not answer",
-    failed: `cannot be asked: ${problem}`,
+    failed: `cannot be queried: ${problem}`,
   };
   return `${address} ${words[state]}.`;
 }
@@ -209,13 +209,13 @@ export function requireAccepted(
 ): void {
   const [, fields = "", seal = ""] = /^((?:\d{1,16}:){4}\d{1,16}):([0-9a-f]{32})$/.exec(token) ?? [];
   if (!hasSeal(seal, "site-loss", fields, authority.privateKeyPem))
-    throw invalidField("acceptLoss", "is no token from 'guacamole site promote' of this cluster");
+    throw invalidField("acceptLoss", "is not a token from 'guacamole site promote' of this cluster");
   const [number, epoch, timeline, lsn, expiresAtMs = 0] = fields.split(":").map(Number);
   const shown = { epoch: epoch as Epoch, timeline: timeline as TimelineId, lsn: lsn as Lsn };
   if (number === plan.number && wallMs <= expiresAtMs && compareWal(plan.position, shown) >= 0) return;
   throw conflict(
     "stale-epoch",
-    "The accepted loss is older than five minutes, or no longer the one that this site would have. Nothing was changed.",
+    "The --accept-loss token is older than five minutes, or the possible data loss has changed since. Nothing was changed.",
     "Run 'guacamole site promote' again.",
   );
 }

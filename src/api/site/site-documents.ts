@@ -85,7 +85,7 @@ export const SiteSchema = t.Object(
   {
     role: t.Union([t.Literal("primary"), t.Literal("standby"), t.Literal("promoting"), t.Literal("ceded")], {
       description:
-        "`ceded`: it has stopped for the other site, and does not know yet whether that has taken over",
+        "`ceded`: it has stopped for a site switchover, and does not know yet whether the other site has taken over",
     }),
     other: orNull(
       t.String({

@@ -20,10 +20,10 @@ export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promi
     reign === null ? null : statusOf(snapshot, reign.primaryId),
   ];
   if (primary === null || status === null || reign?.lineage == null)
-    return `this site has no primary that runs (${writability(snapshot).reason})`;
+    return `this site has no running primary (${writability(snapshot).reason})`;
   const { primaryId, lineage } = reign;
   const libraries = await librariesOf(ports.ask, primaryId);
-  if (libraries === null) return "this site's primary does not say which libraries it preloads";
+  if (libraries === null) return "this site's primary did not report its shared_preload_libraries";
   const limits = (kind: "running" | "wanted") =>
     Object.fromEntries(Object.entries(status.limits ?? {}).map(([name, each]) => [name, each[kind]]));
   const hosts = possibleWriters(state)
@@ -59,5 +59,5 @@ export async function seekInArchive(ports: ApiPorts, files: TrialFiles): Promise
   const sought = await ports.ask(reign.primaryId, TRY_STORAGE, { step: "seek", ...files });
   return sought.ok
     ? { sought: sought.value }
-    : { whyNotSought: `the writing site cannot look into its own: ${sought.error}` };
+    : { whyNotSought: `the primary site cannot check its own archive: ${sought.error}` };
 }

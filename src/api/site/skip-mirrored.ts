@@ -21,7 +21,7 @@ export function skipMirrored(
   return {
     body,
     notices: [
-      `Skipped, and different from what this site has: ${different.join(", ")}. This site follows ${other}, and copies roles, databases and rules from there: apply the file there too.`,
+      `These sections of the file differ from this site's, but were skipped: ${different.join(", ")}. This site is a standby cluster of ${other}, and copies roles, databases and pg_hba.conf rules from there: apply the file there too.`,
     ],
   };
 }

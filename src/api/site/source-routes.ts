@@ -106,7 +106,7 @@ function sourceIn({
 }: SourceBody): Source {
   const places = hosts.map(splitHost);
   if (places.some(({ port }) => port < 1 || port > 65_535))
-    throw invalidField("source.hosts", "a port is from 1 to 65535");
+    throw invalidField("source.hosts", "a port must be between 1 and 65535");
   if (tls.startsWith("verify") !== (caCertificate !== undefined))
     throw invalidField("source.caCertificate", "is needed with verify-ca and verify-full, and only then");
   const certificates = caCertificate === undefined ? null : certificatesIn(caCertificate);
@@ -141,7 +141,7 @@ export async function requireFollowable(
   );
   const flaws = surveys.flatMap(({ id, survey }) => {
     const name = memberName(snapshot.state, id);
-    if (!survey.ok) return [{ name, flaw: `It could not try the source: ${survey.error}.` }];
+    if (!survey.ok) return [{ name, flaw: `The source could not be tested: ${survey.error}.` }];
     const { primary, hosts, objections } = survey.value;
     const seen = hosts
       .map(({ address, state, problem }) => `${address}: ${problem ?? `a ${state}`}`)
@@ -158,7 +158,7 @@ export async function requireFollowable(
   );
   throw conflict(
     "source-unfit",
-    `The source cannot be followed. ${sentences.join(" ")}`,
+    `This cluster cannot replicate from the source. ${sentences.join(" ")}`,
     "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/second-site.md.",
   );
 }

@@ -139,7 +139,7 @@ export function tablesOf(texts: readonly string[]): Tables {
 }
 
 function contentsOf({ wish }: PublicationDocument): string {
-  if (wish === null) return "is dropped";
+  if (wish === null) return "to be dropped";
   const tables = Object.entries(wish.tables ?? {}).flatMap(([schema, each]) =>
     Object.entries(each).map(([table, { columns, where }]) => {
       const only = columns === undefined ? "" : `(${columns.join(", ")})`;
@@ -155,7 +155,7 @@ function contentsOf({ wish }: PublicationDocument): string {
 
 function renderTried({ notices = [] }: PublicationDocument): string {
   const harmless =
-    "No table would refuse UPDATE or DELETE for this publication. Whether its tables exist, and PostgreSQL accepts its filters, was not tried.";
+    "No table would refuse UPDATE or DELETE for this publication. Whether its tables exist, and whether PostgreSQL accepts its row filters, was not checked.";
   return renderLines([...(notices.length === 0 ? [harmless] : notices), "Nothing was changed."]);
 }
 

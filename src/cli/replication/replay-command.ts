@@ -32,15 +32,15 @@ export function replayCommand(ports: CliPorts) {
       if (delay == null)
         throw new CliError(
           EXIT.refused,
-          `${name} is no delayed standby`,
-          `'guacamole topology set --apply-delay ${name}=4h' makes it one, for later.`,
+          `${name} is not a delayed standby`,
+          `'guacamole topology set --apply-delay ${name}=4h' makes it one from now on.`,
         );
       const changed = await client.patch("/v1/topology", {
         body: { delays: { [name]: { ms: delay.ms, until } } },
       });
       const text = isHeld
-        ? `${name} replays up to ${until}, and stays there. 'guacamole status' says when it has arrived.\n`
-        : `${name} replays on, with its delay.\n`;
+        ? `${name} will replay up to ${until}, and pause there. 'guacamole status' shows when it has reached that time.\n`
+        : `${name} resumes replay with its configured delay.\n`;
       printResult(ports, options.output, changed, () => text);
     });
 }

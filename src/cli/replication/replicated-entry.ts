@@ -65,7 +65,7 @@ export function renderEntries<One extends Entry>(
   entries: readonly One[],
   cellsOf: (one: One) => readonly string[],
 ): string {
-  if (entries.length === 0) return `No ${noun} is declared.\n`;
+  if (entries.length === 0) return `guacamole manages no ${noun}s.\n`;
   const rows = entries.map((one) => [
     one.database,
     one.name,

@@ -22,7 +22,7 @@ export function slotCommand(ports: CliPorts) {
   return new Command("slot")
     .summary("manage replication slots that survive a failover")
     .description(
-      "Declares physical replication slots for programs that receive WAL, such as backup tools. They exist on every member, so such a program continues after a failover.",
+      "Creates physical replication slots for programs that receive WAL, such as backup tools. They exist on every member, so such a program continues after a failover.",
     )
     .addCommand(listCommand(ports), { isDefault: true })
     .addCommand(addCommand(ports))
@@ -31,9 +31,9 @@ export function slotCommand(ports: CliPorts) {
 
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
-    .summary("list the declared slots, with the WAL that each member keeps for them")
+    .summary("list the managed slots, with the WAL that each member keeps for them")
     .description(
-      "Lists the declared slots and the members' own slots, with the WAL that each member retains for them.",
+      "Lists the managed slots and the members' own slots, with the WAL that each member retains for them.",
     )
     .addHelpText("after", "\nExample:\n  guacamole slot list")
     .action(async (options) => {
@@ -50,9 +50,9 @@ function listCommand(ports: CliPorts) {
 
 function addCommand(ports: CliPorts) {
   const command = clientCommand("add")
-    .summary("declare a slot")
+    .summary("create a slot")
     .description(
-      "Declares a physical replication slot. The primary keeps WAL for it from now on, up to max_slot_wal_keep_size. A physical slot of this name that exists on the primary is taken over.",
+      "Creates a physical replication slot. The primary keeps WAL for it from now on, up to max_slot_wal_keep_size. A physical slot of this name that exists on the primary is taken over.",
     )
     .argument("<name>", "lower-case letters, digits and underscores")
     .option("--database <database>", "create a logical replication slot in this database")
@@ -80,9 +80,9 @@ function addCommand(ports: CliPorts) {
 
 function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
-    .summary("drop a declared slot on every member")
+    .summary("drop a managed slot on every member")
     .description(
-      "Drops a declared slot on every member, so that no WAL is retained for it. A member that is down drops it when it returns.",
+      "Drops a managed slot on every member, so that no WAL is retained for it. A member that is down drops it when it returns.",
     )
     .argument("<name>", "name of the slot")
     .option(...YES)
@@ -126,8 +126,8 @@ async function awaitSlot(ports: CliPorts, client: Client, name: string): Promise
   if (made?.keptBytes != null && made.problem === null) return slots;
   throw new CliError(
     EXIT.unknown,
-    `The slot ${name} is declared, but the primary does not have it yet: ${made?.problem ?? "it has not answered"}.`,
-    `It is tried again by itself. 'guacamole slot list' shows it, 'guacamole slot remove ${name}' gives it up.`,
+    `The slot ${name} is saved in the spec, but the primary does not have it yet: ${made?.problem ?? "it has not answered"}.`,
+    `guacamole keeps retrying. 'guacamole slot list' shows its state, and 'guacamole slot remove ${name}' removes it.`,
   );
 }
 
@@ -150,8 +150,8 @@ async function awaitConsumer(
   if (isMade(consumers)) return consumers;
   throw new CliError(
     EXIT.unknown,
-    `The slot ${name} is declared, but the primary does not have it yet: ${problem ?? consumers.find(({ slot }) => slot === name)?.problem}`,
-    `It is tried again by itself. 'guacamole slot remove ${name}' gives it up.`,
+    `The slot ${name} is saved in the spec, but the primary does not have it yet: ${problem ?? consumers.find(({ slot }) => slot === name)?.problem}`,
+    `guacamole keeps retrying. 'guacamole slot remove ${name}' removes it.`,
   );
 }
 
@@ -169,7 +169,7 @@ async function slotProblem(
       throw error;
     });
   const { state, reason } = await waitUntil(ports, MADE_MS_MAX, read, (seen) => seen.state !== "pending");
-  return state === "in-force" ? null : (reason ?? "it has not answered.");
+  return state === "in-force" ? null : (reason ?? "the primary has not answered.");
 }
 
 function renderConsumers(consumers: readonly ConsumerDocument[]): string {
@@ -181,11 +181,11 @@ function renderConsumers(consumers: readonly ConsumerDocument[]): string {
     members.flatMap(({ member, canContinue }) => (canContinue ? [member] : [])).join(", ") || "-",
     problem ?? "",
   ]);
-  return renderTable(["logical slot", "database", "in use", "could continue on", ""], rows);
+  return renderTable(["logical slot", "database", "in use", "failover-ready on", ""], rows);
 }
 
 function renderSlots(slots: SlotsDocument): string {
-  if (slots.length === 0) return "No replication slot is declared.\n";
+  if (slots.length === 0) return "guacamole manages no replication slots.\n";
   const rows = slots.flatMap(({ name, owner, isDeclared, members }) =>
     members.map(({ member, position, keptBytes, isActive, isReady, problem }) => [
       owner === null ? name : `(for ${owner})`,

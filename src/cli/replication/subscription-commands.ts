@@ -207,17 +207,17 @@ async function passwordOf(
 ): Promise<string | null> {
   if (isStdin) return readPipedLine();
   if (!isAsked || !ports.terminal.isInteractive) return null;
-  const typed = await ports.readSecret(`Password of ${user} there (empty: none): `);
+  const typed = await ports.readSecret(`Password of ${user} on the publisher (empty for none): `);
   return typed === "" ? null : typed;
 }
 
 function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string {
-  if (wish === null) return "is dropped";
+  if (wish === null) return "to be dropped";
   if (isPausedByRestore === true) return "paused by a restore";
   if (wish.isEnabled === false) return "paused";
   if (now === null) return "-";
   if (now.stall !== undefined) return "stalled";
-  if (now.copying > 0) return `copies ${now.copying} of ${now.tables} tables`;
+  if (now.copying > 0) return `syncing ${now.copying} of ${now.tables} tables`;
   return now.isRunning ? "streams" : "not connected";
 }
 

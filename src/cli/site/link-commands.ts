@@ -33,7 +33,7 @@ function linkCommand(ports: CliPorts) {
       const made = await client.post("/v1/site/link", { body: { ttlSeconds: options.ttl }, takesKey: false });
       printResult(ports, options.output, made, () =>
         [
-          "Run this on a host of the second site, whose cluster is formed and not initialized:",
+          "Run this on a host of the future standby cluster, which must be formed but not initialized:",
           "",
           // In a variable, because every user of a host can see the arguments of its processes.
           `  ${TOKEN_VARIABLE}=${made.token} guacamole site follow ${made.address}`,
@@ -60,7 +60,7 @@ function followCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.usage,
           "The link token is missing.",
-          "'guacamole site link' on the first site prints the whole command.",
+          "'guacamole site link' on the primary site prints the whole command.",
         );
       const client = await openClient(ports, options);
       const body = { address: parseEndpoint(address).replace("https://", ""), token };
@@ -105,7 +105,7 @@ function handoverCommand(ports: CliPorts) {
         );
         return;
       }
-      const what = `This has the site ${site} accept writes. Applications must connect there afterwards.`;
+      const what = `This makes ${site} the primary site. Applications must connect there afterwards.`;
       await tellPrice(ports, options, what, {
         isLoss: price.isLoss || readiness?.state === "lacking",
         sentences,
@@ -129,7 +129,7 @@ function unlinkCommand(ports: CliPorts) {
       await warnFirst(
         ports,
         options,
-        "This removes the link. The other site stops following, and needs a new copy to follow again. If it still runs the primary from before this site took over, it is told to stop that: to keep both writing, unlink there first.",
+        "This removes the link. The other site stops replicating, and needs a new clone to be linked again. If it still runs its former primary from before this site took over, it is told to stop that primary; to keep both sites writable, unlink there first.",
       );
       const unlinked = await client.delete("/v1/site/link");
       printResult(ports, options.output, unlinked, () => "The link is removed.\n");

@@ -35,13 +35,13 @@ export async function readSource(
   if (!parsed.ok) throw usage(parsed.error);
   const fields = parsed.value;
   const unknown = [...fields.keys()].find((key) => !TAKEN.includes(key) && !IGNORED.includes(key));
-  if (unknown !== undefined) throw usage(`has '${unknown}', and only these are used: ${TAKEN.join(", ")}`);
+  if (unknown !== undefined) throw usage(`has '${unknown}', but may only have: ${TAKEN.join(", ")}`);
   const names = (fields.get("host") ?? "").split(",");
   const ports = (fields.get("port") ?? "").split(",");
   if (names.includes("")) throw usage("lacks a host");
   if (ports.length > 1 && ports.length !== names.length) throw usage("needs one port, or one for each host");
   if (fields.has("password") && options.passwordFile !== undefined)
-    throw usage("has a password, and so has --password-file");
+    throw usage("has a password, but --password-file is given too");
   const password =
     options.passwordFile === undefined
       ? fields.get("password")

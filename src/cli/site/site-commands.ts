@@ -43,7 +43,7 @@ function showCommand(ports: CliPorts) {
 }
 
 function renderSite(site: SiteDocument | null): string {
-  if (site === null) return "This cluster follows nobody, and has no second site.\n";
+  if (site === null) return "This cluster is not a standby cluster, and has none linked to it.\n";
   return renderLines([
     site.text,
     ...(site.hosts.length === 0 ? [] : [`Servers there: ${site.hosts.join(", ")}`]),
@@ -82,7 +82,7 @@ function promoteCommand(ports: CliPorts) {
         const plan = await client.get("/v1/site/promotion", { deadlineMs });
         if (options.dryRun === true) return printResult(ports, options.output, plan, renderPlan);
         ports.terminal.err(renderPlan(plan));
-        if (plan.token === null) await warnFirst(ports, options, "This site stops following for good.");
+        if (plan.token === null) await warnFirst(ports, options, "This ends replication to this site.");
         else acceptLoss = await confirmed(ports, plan, (await client.get("/v1/cluster")).name);
       }
       const begun = await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs });
@@ -91,7 +91,7 @@ function promoteCommand(ports: CliPorts) {
 }
 
 function renderPlan({ findings, wouldLose, position }: PromotionDocument): string {
-  const safe = `This site has all that the source was seen to write. If it may have run again unseen, compare pg_controldata on its servers: the state must be "shut down" (on a standby "shut down in recovery"), and no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
+  const safe = `This site has all the WAL that the source is known to have written. If the source may have been started again since, compare pg_controldata on its servers: the state must be "shut down" (on a standby "shut down in recovery"), and no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
   return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
 }
 

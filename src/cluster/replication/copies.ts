@@ -32,10 +32,10 @@ export interface CopyTrouble {
 export function copyWayOut(why: string, name: string): string {
   const again = `'guacamole member reinit ${name}'`;
   if (/checksum/.test(why))
-    return `The source has damaged pages. If it is the primary, make a sound standby primary with 'guacamole switchover'. Then run ${again} for this member, and the same for the damaged one.`;
+    return `The source has damaged pages. If it is the primary, promote a healthy standby with 'guacamole switchover'. Then run ${again} for this member, and reinitialize the damaged one too.`;
   if (why.includes(NO_ROOM_FOR_REWIND))
-    return `Enlarge that disk of ${name}, or free space on it: the rewind then starts by itself. Otherwise ${name} is cloned within about ten minutes, or at once with ${again}.`;
+    return `Enlarge that disk of ${name}, or free space on it: pg_rewind then starts automatically. Otherwise ${name} is cloned again within about ten minutes; ${again} does that now.`;
   if (/needs WAL from/.test(why))
-    return "The primary removes WAL before the new copy asks for it. Give its WAL more disk space, or set up an archive.";
-  return `Repair what the message names, on the source or on ${name}. Then ${again} tries again at once.`;
+    return "The primary removes WAL before the new clone has fetched it. Give its pg_wal more disk space, or set up WAL archiving.";
+  return `Fix the cause of this error, on the source server or on ${name}. Then run ${again} to retry immediately.`;
 }

@@ -48,7 +48,7 @@ export function whyNotDelays({ members, reign, spec }: ClusterState, wanted: Clu
   if (isNew && reign !== null && reign.fence !== null)
     return "a failover is running, and may need this standby: try again when there is a primary";
   if (names.length > 0 && restoreCommandOf(wanted) === "")
-    return "a delayed standby reads WAL from the archive: set archive_command and restore_command first (docs/backup-and-restore.md)";
+    return "a delayed standby reads WAL from the archive: first set archive_command and restore_command, for example with 'guacamole backup set --archive-dir DIRECTORY'";
   const others = members.filter(
     (each) => each.kind === "data" && each.isLeaving !== true && each.id !== reign?.primaryId,
   );

@@ -164,7 +164,7 @@ export function whyNotStored(published: readonly TableForm[], here: readonly Tab
     );
     return [
       ...(own.isUnlogged === true
-        ? [`the table ${name} is unlogged here, so each change of the primary empties it`]
+        ? [`the table ${name} is unlogged here, so every failover or switchover empties it`]
         : []),
       ...missing.map((column) => `the column ${column} of ${name} is missing here`),
       ...required.map(

@@ -50,10 +50,10 @@ const FIRST_MAJOR = 17;
 export function whyNoCopies(version: string): string | null {
   const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
   if (major < FIRST_MAJOR)
-    return `PostgreSQL ${major} cannot copy them to standbys; ${FIRST_MAJOR} and newer can`;
+    return `PostgreSQL ${major} cannot synchronize logical slots to standbys; ${FIRST_MAJOR} and newer can`;
   const least = LEAST_MINOR[major] ?? 0;
   return minor < least
-    ? `in PostgreSQL ${version} copying them can hold up a failover; install ${major}.${least} or newer`
+    ? `in PostgreSQL ${version} synchronizing logical slots can delay a failover; install ${major}.${least} or newer`
     : null;
 }
 

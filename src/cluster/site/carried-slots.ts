@@ -50,14 +50,14 @@ export function copiesOf(
   const head = state.following == null ? undefined : memberById(state, state.following.headId);
   if (head === undefined || !carriesSlots(state)) return null;
   const seen = observations.get(head.id);
-  const none = (why: string) => ({ slots: [], problem: `its head ${head.name} ${why}` });
-  if (seen?.isConnected !== true || seen.status.postgres.kind !== "standby") return none("does not run");
+  const none = (why: string) => ({ slots: [], problem: `its standby leader ${head.name} ${why}` });
+  if (seen?.isConnected !== true || seen.status.postgres.kind !== "standby") return none("is not running");
   const { logical } = seen.status;
   if (logical?.problem !== undefined) return null;
   const why = whyNeverPrimary(state.spec, head);
   if (why !== null)
     return none(
-      `${why}, and only the head can have copies; while that member is stopped, another one becomes the head`,
+      `${why}, and only the standby leader can synchronize slots; if you stop that member, another one becomes the standby leader`,
     );
   const slots = logical?.slots ?? [];
   // It goes with a restart at the promotion, and all copies with it.
@@ -66,7 +66,7 @@ export function copiesOf(
     return none(`has a logical slot ${own.name} of its own, which is dropped when nothing reads it`);
   const isHeld = logical?.overdue === "query" && !wantsFeedback(state, head.id);
   return {
-    ...(isHeld ? none("has a long transaction, and copies no slots until that ends") : {}),
+    ...(isHeld ? none("has a long-running transaction, and synchronizes no slots until that ends") : {}),
     slots: placed(slots),
   };
 }

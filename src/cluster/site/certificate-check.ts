@@ -55,7 +55,7 @@ export function certificateVerdict(
   wallMs: number,
 ): Verdict {
   if (member.asksPassword === true && postgres === undefined)
-    return { state: "untried", why: "it has not told which ones PostgreSQL shows" };
+    return { state: "untried", why: "it has not reported which certificates PostgreSQL uses" };
   const shown = postgres?.shown ?? null;
   const { root, names } = shown?.path ?? {};
   const theirs = needs?.root ?? null;
@@ -63,13 +63,13 @@ export function certificateVerdict(
   if (shown !== null && shown.endsAtMs <= wallMs) flaws.push("PostgreSQL's certificate has expired");
   if (theirs !== null && shown === null)
     flaws.push(
-      `PostgreSQL shows the cluster's certificate, which clients that trust only ${theirs.name} refuse. Set [postgres] certificate-file and key-file`,
+      `PostgreSQL presents the cluster's certificate, which clients that trust only ${theirs.name} refuse. Set [postgres] certificate-file and key-file`,
     );
   if (theirs !== null && root !== undefined) {
     const hasOtherKey = root.keyId !== null && theirs.keyId !== null && root.keyId !== theirs.keyId;
     if (root.name !== theirs.name || hasOtherKey)
       flaws.push(
-        `PostgreSQL's certificate leads to another CA (${root.name}) than that of ${writer} (${theirs.name})`,
+        `PostgreSQL's certificate is issued by a different CA (${root.name}) than that of ${writer} (${theirs.name})`,
       );
   }
   const common = needs?.names ?? [];
@@ -87,16 +87,16 @@ export function certificateVerdict(
   const trusted = (postgres?.clientAuthorities ?? []).map(({ sha256 }) => sha256);
   if (needs?.clientAuthorities.some((each) => !trusted.includes(each)) === true)
     flaws.push(
-      `PostgreSQL does not trust a CA whose certificates log clients in on ${writer}. Set [postgres] client-ca-file`,
+      `PostgreSQL does not trust a CA that issues client certificates for ${writer}. Set [postgres] client-ca-file`,
     );
   const [why] = flaws;
   if (why !== undefined) return { state: "lacking", why };
-  if (theirs !== null && root === undefined) return { state: "untried", why: "it has not told their CA" };
+  if (theirs !== null && root === undefined) return { state: "untried", why: "it has not reported their CA" };
   return {
     state: "ready",
     why:
       theirs === null
         ? `they are valid. Clients that verify the server must trust ${root?.name ?? "this site's CA ('guacamole certificates ca')"}`
-        : `they are valid, and lead to ${theirs.name}${missing.length === 0 ? "" : `. Unlike those of ${writer} they do not name ${missing.join(", ")}`}`,
+        : `they are valid, and chain to ${theirs.name}${missing.length === 0 ? "" : `. Unlike those of ${writer} they do not name ${missing.join(", ")}`}`,
   };
 }

@@ -20,7 +20,7 @@ const NOT_TO_COPY =
 
 /** For a cluster with poolers whose source is no linked site. */
 export const POOLERS_WAIT =
-  "Poolers log nobody in while this cluster follows a plain server, whose data lacks their role. Use PostgreSQL's own port until 'guacamole site promote'.";
+  "The poolers accept no logins while this cluster replicates from a plain PostgreSQL server, because that server's data lacks the pooler's role. Use PostgreSQL's own port until 'guacamole site promote'.";
 
 /** Each is a sentence with its way out. */
 export function judgeSource(
@@ -40,9 +40,9 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   const { address, systemIdentifier } = primary;
   const { major, catalog, segmentMb } = facts;
   if (!facts.hasPrograms)
-    yield `${address} runs PostgreSQL ${major}, and this host has no programs of that major. Install PostgreSQL ${major}, or set postgres.bin-dir to where it is.`;
+    yield `${address} runs PostgreSQL ${major}, and this host has no binaries of that major version. Install PostgreSQL ${major}, or set postgres.bin-dir to where it is.`;
   if (cluster.systemIdentifier !== null && cluster.systemIdentifier !== systemIdentifier)
-    yield `${address} has the system identifier ${systemIdentifier}, and this cluster's data has ${cluster.systemIdentifier}. Name the servers that it was copied from, or follow this one with a new cluster.`;
+    yield `${address} has the system identifier ${systemIdentifier}, and this cluster's data has ${cluster.systemIdentifier}. Give the servers that this cluster was cloned from, or create a new standby cluster for this source.`;
   for (const name of STANDBY_LIMITS) {
     const needed = facts.limits[name];
     const least = Math.min(...valuesOf(cluster, name).map(Number));
@@ -57,12 +57,12 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   if (small !== null)
     yield `In this cluster ${small.cause}, the size that they have on ${address}. ${small.wayOut} with 'guacamole config set'.`;
   if (catalog?.hasReplicator === false)
-    yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, as which members stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}`;
+    yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, which the members use to stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}`;
   // A cluster that has begun to follow keeps its way to the source, and gets a warning.
   if (cluster.systemIdentifier === null && user !== LINK_ROLE && catalog?.mayRewind !== true)
     yield `${whyUncompared(user)}. ${howToCompare(user, address)}`;
   if (catalog?.hasSuperuser === false)
-    yield `The source has no superuser postgres that may log in, as which members manage their servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
+    yield `The source has no superuser postgres that may log in, which guacamole uses to manage its servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
   for (const directory of facts.unwritable)
     yield `${address} has a tablespace in ${directory}, which this host cannot write. Make that directory on every host of this cluster, empty and owned by PostgreSQL's user.`;
   if (facts.hasSlot === false)
@@ -70,13 +70,13 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   const asking = cluster.members.filter(({ asksPassword }) => asksPassword === true).map(({ name }) => name);
   const why = user === LINK_ROLE ? null : whyNoPasswordFrom(cluster.featureLevel, source);
   if (asking.length > 0 && why !== null)
-    yield `With your own certificates for PostgreSQL (${asking.join(", ")}) members ask each other for a password, and ${why}.`;
+    yield `With your own certificates for PostgreSQL (${asking.join(", ")}), members authenticate to each other with a password, and ${why}.`;
 }
 
 function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints }: SourceFacts) {
-  const copiesAnew = "a member that is ahead after a failover of the source copies all data again";
+  const copiesAnew = "a member that is ahead after a failover of the source must be cloned again";
   if (catalog === null)
-    yield `${user} gets into neither the database postgres nor template1 of the source, so ${copiesAnew}, WAL that the source has removed is not noticed by itself, and the roles there were not checked. Let it in by pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
+    yield `${user} can connect to neither the database postgres nor template1 on the source. So ${copiesAnew}, guacamole cannot detect that the source has removed WAL, and the roles there were not checked. Allow it in pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
   if (catalog?.mayRewind === false)
     yield `${user} may not run pg_rewind on the source, so ${copiesAnew}. Run there, in the database postgres: ${grantsFor(user)}`;
   if (catalog?.mayRewind !== true && user !== LINK_ROLE) yield `${whyUncompared(user)}.`;
@@ -84,7 +84,7 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
   if (!logsHints)
     yield `The source has neither data checksums nor wal_log_hints, so ${copiesAnew}. Set wal_log_hints = on there.`;
   if (slot === undefined && user !== LINK_ROLE && restoreCommandOf(cluster.spec) === "")
-    yield "There is neither a slot on the source nor a restore_command here, so after a long cut following stops until 'guacamole site set --anew' copies all data again. Name a slot, or set restore_command to read the source's archive.";
+    yield "There is neither a slot on the source nor a restore_command here, so after a long outage replication stops until 'guacamole site set --anew' clones all data again. Give a slot with --slot, or set restore_command to read the source's archive.";
   const carried: readonly string[] = CARRIED_SETTINGS;
   const left = (catalog?.settings ?? []).filter(
     (name) =>
@@ -99,12 +99,12 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
 
 /** A clause, about a login without the grants. */
 export function whyUncompared(user: string): string {
-  return `${user} may not read files on the source, so this site cannot compare its WAL with the source's after a cut. A source that was set back meanwhile could go unnoticed, and leave wrong data here`;
+  return `${user} may not read files on the source, so this site cannot compare its WAL with the source's after an outage. If the source was restored from a snapshot meanwhile, that could go unnoticed and leave wrong data here`;
 }
 
 /** Its way out, which ends with the statement. */
 export function howToCompare(user: string, address: string): string {
-  return `Let ${user} into the database postgres by the pg_hba.conf of ${address}, and run there: ${grantsFor(user)}`;
+  return `Allow ${user} to connect to the database postgres in the pg_hba.conf of ${address}, and run there: ${grantsFor(user)}`;
 }
 
 /** What the spec gives its members as standbys. */

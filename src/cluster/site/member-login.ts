@@ -36,9 +36,9 @@ export function whyNoPassword(state: Cluster): string | null {
 /** The same for a source that is no linked site. */
 export function whyNoPasswordFrom(featureLevel: number, login: SourceLogin): string | null {
   if (featureLevel < SHARED_PASSWORD_LEVEL)
-    return "that takes a finished upgrade while this cluster follows: 'guacamole upgrade finish'";
+    return "a standby cluster needs a finished guacamole upgrade for that: run 'guacamole upgrade finish'";
   return passwordOnSource(featureLevel, login) === null
-    ? `only the source can set it: follow it as ${REPLICATION_ROLE}, with that role's password`
+    ? `only the source can set it: connect to the source as ${REPLICATION_ROLE}, with that role's password`
     : null;
 }
 

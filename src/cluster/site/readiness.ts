@@ -103,9 +103,9 @@ export function objectionsToHandover(
   if (following == null) return ["it has a primary of its own"];
   if (following.ending !== null) return ["it is being promoted"];
   if (state.systemIdentifier !== needs.systemIdentifier) return ["its data has another system identifier"];
-  if (following.halt !== undefined) return [`it has stopped following (${following.halt})`];
+  if (following.halt !== undefined) return [`it has stopped replicating (${following.halt})`];
   if (following.address === null || !isSameHistory(following.history, needs.history))
-    return [`it does not follow the primary's timeline ${needs.history.timeline} yet`];
+    return [`it is not on the primary's timeline ${needs.history.timeline} yet`];
   const members = state.members.filter((member) => member.kind === "data" && shouldRun(member));
   const looked = members.map((member) => {
     const host = hosts.get(member.id);
@@ -122,7 +122,7 @@ export function objectionsToHandover(
   const needed = Math.max(1, Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1));
   if (fed.length < needed)
     return [
-      `${needed} of its members must stream, and ${fed.length} ${fed.length === 1 ? "does" : "do"}`,
+      `${needed} of its members must be streaming, and ${fed.length} ${fed.length === 1 ? "is" : "are"}`,
       ...behind,
     ];
   const reasons = fed.map(({ member, host }) => ({
@@ -141,9 +141,9 @@ export function objectionsToHandover(
       )
       .map(
         ({ member }) =>
-          `${member.name} has not replayed the WAL of the time when files vanished from the primary's pg_wal`,
+          `${member.name} has not yet replayed past the point at which files vanished from the primary's pg_wal`,
       ),
-    ...(mirrorHashOf(state) === needs.mirrorHash ? [] : ["it does not have the latest roles and rules yet"]),
+    ...(mirrorHashOf(state) === needs.mirrorHash ? [] : ["it lacks the latest roles or pg_hba.conf rules"]),
     ...(needs.isLogical === true && !isLogical(spec) ? [SET_LOGICAL] : []),
   ];
 }
@@ -155,13 +155,13 @@ function whyBehind(
 ): string | null {
   if (postgresMajor !== undefined && needs.major !== null && postgresMajor !== needs.major)
     return `has PostgreSQL ${postgresMajor}, not ${needs.major}`;
-  if (postgres.kind !== "standby") return "does not run as a standby";
+  if (postgres.kind !== "standby") return "is not running as a standby";
   const { walReceiver, timeline, receivedLsn } = postgres;
   const isOfHistory = promises.walEpoch === epoch && timeline === needs.history.timeline;
   if (!isOfHistory || walReceiver?.status !== "streaming" || walReceiver.silentMs !== undefined)
-    return "does not stream";
+    return "is not streaming";
   const lagBytes = needs.lsn - receivedLsn;
-  return lagBytes > LAG_BYTES_MAX ? `lacks ${Math.round(lagBytes / 2 ** 20)} MB of WAL` : null;
+  return lagBytes > LAG_BYTES_MAX ? `is ${Math.round(lagBytes / 2 ** 20)} MB of WAL behind` : null;
 }
 
 function whyNoPrimary(
@@ -182,11 +182,11 @@ export function lacking({ status: { limits }, libraries }: Host, needs: Handover
   const low = STANDBY_LIMITS.flatMap((name) => {
     const [own, theirs] = [limits?.[name].running, needs.limits[name]];
     return own !== undefined && theirs !== undefined && own < theirs
-      ? [`has ${name} = ${own}, and the primary ${theirs}`]
+      ? [`has ${name} = ${own}, but the primary has ${theirs}`]
       : [];
   });
   if (libraries === null)
-    return needs.libraries.length === 0 ? low : [...low, "does not say which libraries it preloads"];
+    return needs.libraries.length === 0 ? low : [...low, "did not report its shared_preload_libraries"];
   const missing = needs.libraries.filter((name) => !libraries.includes(name));
   return missing.length === 0 ? low : [...low, `lacks ${missing.join(", ")} in shared_preload_libraries`];
 }

@@ -78,7 +78,7 @@ function onEach(view: TrialView, what: string, judge: (member: Member) => Verdic
   const told = [...Map.groupBy(worst, ({ why }) => why.replace(/\.$/, ""))].map(
     ([why, hosts]) => `on ${hosts.map(({ name }) => name).join(", ")}: ${why}`,
   );
-  const how = { lacking: "would not do", untried: "could not be tried", ready: "passed" }[state];
+  const how = { lacking: "would not do the job", untried: "went untested", ready: "passed" }[state];
   const rest = state === "lacking" && wayOut !== "" ? ` ${wayOut}` : "";
   return { state, text: `${what} of ${view.state.name} ${how} ${told.join("; ")}.${rest}` };
 }
@@ -96,7 +96,7 @@ function storageOn({ storage }: TrialView, part: "archive" | "backups", missing:
 }
 
 function archive(view: TrialView): Line {
-  const why = `none is in force, and ${writerOf(view)} archives nothing while it follows. 'guacamole backup set' on ${view.state.name} sets one, and 'guacamole restart --pending-only' turns it on`;
+  const why = `WAL archiving is not in effect, and ${writerOf(view)} archives nothing once it is the standby cluster. Turn it on with 'guacamole backup set' (--archive-dir or --archive-stanza) on ${view.state.name}, and then 'guacamole restart --pending-only'`;
   const missing = view.needs?.hasArchive === true ? ({ state: "lacking", why } as const) : null;
   return onEach(view, "The archive", storageOn(view, "archive", missing));
 }
@@ -117,9 +117,9 @@ function separateArchive(view: TrialView): Line {
   if (theirs?.value.hasFile === false)
     return theirs.value.usesPush !== true && tried.some((each) => each.usesPush === true)
       ? untried(`${other} runs a release before 0.6.0, which cannot find the test file`)
-      : { state: "ready", text: `${other} does not find in its archive what ${own} writes into its own.` };
+      : { state: "ready", text: `${other} and ${own} have separate WAL archives, as a test file showed.` };
   const why =
-    theirs === null ? `${own} could write no test file` : `${other} has an archive_command of your own`;
+    theirs === null ? `${own} could not write a test file` : `${other} has a custom archive_command`;
   return needs?.hasArchive === true ? untried(why) : null;
 }
 
@@ -133,11 +133,11 @@ function backups(view: TrialView): Line {
   const hasSchedule = state.spec.backups?.schedule !== undefined;
   if (needs?.hasSchedule === true && !hasSchedule)
     return lacks(
-      `${state.name} has no schedule of backups, and that of ${writerOf(view)} rests while it follows. Set one there with 'guacamole backup set'.`,
+      `${state.name} has no backup schedule, and that of ${writerOf(view)} is suspended once it is the standby cluster. Set one on ${state.name} with 'guacamole backup set --full SCHEDULE'.`,
     );
-  const found = onEach(view, "The place for backups", storageOn(view, "backups", null));
+  const found = onEach(view, "The backup location", storageOn(view, "backups", null));
   return found === null && (hasSchedule || needs?.hasBackups === true)
-    ? lacks(`No host of ${state.name} has a place for backups. Set [backup] in guacamole.toml there.`)
+    ? lacks(`No host of ${state.name} has a backup location. Set [backup] in guacamole.toml there.`)
     : found;
 }
 
@@ -155,7 +155,7 @@ function keys(view: TrialView): Line {
       : []),
     ...(storage.theirs?.ok === true && storage.theirs.value.isEncrypted === true && ciphers.includes(false)
       ? [
-          `pgBackRest's repository is encrypted on ${writerOf(view)}, and not on ${state.name}. Begin one with repo-cipher-type there.`,
+          `pgBackRest's repository is encrypted on ${writerOf(view)}, and not on ${state.name}. Create one with repo-cipher-type there.`,
         ]
       : []),
   ];
@@ -180,17 +180,17 @@ function poolers(view: TrialView): Line {
   const names = (some: typeof seen) => some.map(({ name }) => name).join(", ");
   const what = `The poolers of ${state.name}`;
   if (state.link == null)
-    return { state: "untried", text: `${what} log nobody in while the source is no linked site.` };
+    return { state: "untried", text: `${what} accept no logins, as the source is not a linked site.` };
   const failing = seen.flatMap(({ name, pooler }) =>
     pooler?.state === "failing" || pooler?.state === "down"
       ? `on ${name}: ${pooler.problem ?? pooler.state}`
       : [],
   );
-  if (failing.length > 0) return lacks(`${what} do not serve ${failing.join("; ").replace(/\.$/, "")}.`);
+  if (failing.length > 0) return lacks(`${what} are failing ${failing.join("; ").replace(/\.$/, "")}.`);
   const others = seen.filter(({ pooler }) => pooler?.state !== "read-only");
   return others.length > 0
-    ? { state: "untried", text: `${what} have passed no query lately on ${names(others)}.` }
-    : { state: "ready", text: `${what} pass queries on ${names(seen)}.` };
+    ? { state: "untried", text: `${what} have not served a query recently on ${names(others)}.` }
+    : { state: "ready", text: `${what} serve queries on ${names(seen)}.` };
 }
 
 function certificates(view: TrialView): Line {
@@ -209,7 +209,7 @@ function limits(view: TrialView): Line {
     const host = hosts.get(id);
     const own = host?.status.limits;
     if (host === undefined || own === undefined || (host.libraries === null && needs.libraries.length > 0))
-      return { state: "untried", why: "PostgreSQL has not told them" };
+      return { state: "untried", why: "PostgreSQL has not reported them" };
     const wanted = Object.fromEntries(Object.entries(own).map(([name, each]) => [name, each.wanted]));
     // As a standby it runs with what the WAL demands, whatever is set.
     const falling = limitsBelow(wanted, needs.limits)
@@ -220,14 +220,14 @@ function limits(view: TrialView): Line {
       ? { state: "ready", why: `they are at least those of ${writerOf(view)}` }
       : { state: "lacking", why: `it ${why}` };
   };
-  const wayOut = "Set that there with 'guacamole config set --restart'.";
-  return onEach(view, "The limits and libraries", judge, wayOut);
+  const wayOut = "Set that there with 'guacamole config set NAME=VALUE --restart'.";
+  return onEach(view, "The parameter limits and preloaded libraries", judge, wayOut);
 }
 
 function databases(view: TrialView): Line {
   return onEach(view, "The databases", ({ id }) => {
     const tried = view.hosts.get(id)?.status.databases;
-    if (tried === undefined) return { state: "untried", why: "none was opened yet" };
+    if (tried === undefined) return { state: "untried", why: "none was checked yet" };
     const troubles = tried.troubles.filter(
       (each) => view.needs?.troubles.includes(troubleKey(each)) !== true,
     );
@@ -235,17 +235,17 @@ function databases(view: TrialView): Line {
     if (unusable !== undefined)
       return {
         state: "lacking",
-        why: `it cannot use the database ${unusable.database} (${unusable.why}), and takes over if no other one can`,
+        why: `it cannot use the database ${unusable.database} (${unusable.why}), but is promoted if no other member can be`,
       };
     const names = [...new Set(troubles.map(({ database }) => database))].sort().join(", ");
     if (names !== "")
       return {
         state: "lacking",
-        why: `it has another version of a collation than the indexes were made with, so indexes on text may give wrong results until they are rebuilt, in ${names}`,
+        why: `its collation version differs from the one that the indexes were built with, so indexes on text may give wrong results until they are rebuilt, in ${names}`,
       };
     return {
       state: "ready",
-      why: `${tried.isPartial === true ? "those opened so far" : "all"} can be used as on ${writerOf(view)}`,
+      why: `${tried.isPartial === true ? "those checked so far" : "all"} can be used as on ${writerOf(view)}`,
     };
   });
 }
@@ -254,6 +254,6 @@ function comparison(view: TrialView): Line {
   if (view.needs !== null || view.state.link == null) return null;
   return {
     state: "untried",
-    text: `${writerOf(view)} has not told what it has, so it is not known whether ${view.state.name} lacks any of it.`,
+    text: `${writerOf(view)} has not reported its configuration, so it is not known whether ${view.state.name} matches it.`,
   };
 }

@@ -68,7 +68,7 @@ export function decideHandOver(view: HandOverView): HandOver {
     };
   }
   if (view.triedAtMs !== null && view.nowMs - view.triedAtMs < CALM_MS) {
-    return { kind: "stay", reason: `${trouble.reason}, but it tried to hand over a moment ago` };
+    return { kind: "stay", reason: `${trouble.reason}, but it has just tried to step down` };
   }
   const to = bestOf(view, trouble.measure);
   // A member of which nothing is known may have room. Among full disks the leadership would go round, and nobody would decide.
@@ -89,14 +89,14 @@ function troubleOf({ own, nowMs }: HandOverView): Trouble | null {
   if (isSlow) {
     const worst = Math.round(own.commitWorstMs);
     return {
-      reason: `the disk is slow (${own.slowCommits} commits over ${COMMIT_SLOW_MS} ms lately, the worst ${worst} ms)`,
+      reason: `the disk is slow (${own.slowCommits} recent Raft log writes took over ${COMMIT_SLOW_MS} ms, the slowest ${worst} ms)`,
       measure: ({ commitWorstMs }) => commitWorstMs,
     };
   }
   const lateForMs = own.lateSinceMs === null ? 0 : nowMs - own.lateSinceMs;
   if (lateForMs < LATE_FOR_MS) return null;
   return {
-    reason: `this process wakes up to ${Math.round(own.latenessMs)} ms late, for ${Math.round(lateForMs / 1000)} s`,
+    reason: `this process has been scheduled up to ${Math.round(own.latenessMs)} ms late for ${Math.round(lateForMs / 1000)} s`,
     measure: ({ latenessMs }) => latenessMs,
   };
 }

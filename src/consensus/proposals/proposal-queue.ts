@@ -40,7 +40,7 @@ export class ProposalQueue {
       return { ok: false, reason, isFinal: true };
     }
     if (data.byteLength > BYTES_MAX_ON_FULL_DISK && this.#ports.isDiskFull())
-      return refuse("the disk of the leader is full: make room on it");
+      return refuse("the Raft leader's disk is full: free space on it");
     return this.#propose(data);
   }
 
@@ -48,10 +48,10 @@ export class ProposalQueue {
     const answer = this.#ports.propose(data);
     if (!answer.ok) {
       const isOverloaded = answer.reason === "overloaded";
-      return { ...refuse(`the leader does not take it now (${answer.reason})`), isOverloaded };
+      return { ...refuse(`the Raft leader cannot accept the change now (${answer.reason})`), isOverloaded };
     }
     const [id] = answer.ids;
-    return id === undefined ? refuse("the leader took nothing") : { ok: true, id };
+    return id === undefined ? refuse("the Raft leader did not accept the change") : { ok: true, id };
   }
 }
 

@@ -85,7 +85,7 @@ export class Proposals {
   /** Calls `done` once, within `deadlineMs`. */
   add(command: Command, deadlineMs: number, done: (result: ProposeResult) => void): void {
     if (this.#count >= this.#countMax) {
-      done({ kind: "overloaded", reason: `${this.#count} commands of this member wait already` });
+      done({ kind: "overloaded", reason: `${this.#count} changes are already waiting on this member` });
       return;
     }
     this.#add({ kind: "command", command }, command.id, deadlineMs, done);
@@ -150,7 +150,7 @@ export class Proposals {
       attempt: 0,
       retry: null,
       outCount: 0,
-      reason: "no leader is known",
+      reason: "no Raft leader is known",
     };
     this.#open.set(key, [...(this.#open.get(key) ?? []), proposal]);
     this.#count += 1;
@@ -177,7 +177,7 @@ export class Proposals {
       proposal.numbered = null;
       if (proposal.outCount > 1) {
         const reason =
-          "it was proposed more than once, and the session that tells attempts apart was forgotten";
+          "the change was submitted more than once, and the result of the earlier attempt is no longer known";
         this.#finish(proposal, { kind: "unknown", reason });
         continue;
       }
@@ -195,10 +195,10 @@ export class Proposals {
       if (!session.isOpened) {
         if (!this.#open.has(session.client))
           this.#add({ kind: "open-session" }, session.client, OPEN_DEADLINE_MS, () => undefined);
-        if (!session.isOpened) return "this member's session is being opened";
+        if (!session.isOpened) return "this member's Raft session is still being opened";
       }
       const sequence = session.take();
-      if (sequence === null) return "too many others of this member wait";
+      if (sequence === null) return "too many other changes are waiting on this member";
       proposal.numbered = { session, sequence };
     }
     const { session, sequence } = proposal.numbered;
@@ -214,7 +214,7 @@ export class Proposals {
     const { attempt } = proposal;
     const leader = this.#ports.leader();
     if (leader === undefined) {
-      this.#later(proposal, "no leader is known");
+      this.#later(proposal, "no Raft leader is known");
       return;
     }
     const data = this.#dataOf(proposal);
@@ -254,7 +254,7 @@ export class Proposals {
   #take(proposal: Proposal, acceptance: Acceptance): void {
     if (acceptance.ok) {
       proposal.outCount += 1;
-      proposal.reason = "it is not committed yet";
+      proposal.reason = "the change is not committed to the Raft log yet";
       proposal.state = { accepted: acceptance.id };
       return;
     }

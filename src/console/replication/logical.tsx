@@ -19,7 +19,7 @@ export function Logical({ version }: { readonly version: number }) {
         {(rows) => (
           <Table
             rows={rows}
-            empty="None is declared."
+            empty="None is managed by guacamole."
             columns={[
               ["Name", ({ name }) => name],
               ["Database", ({ database }) => database],
@@ -39,7 +39,7 @@ export function Logical({ version }: { readonly version: number }) {
               ["Database", ({ database }) => database],
               ["Connected", ({ isActive }) => (isActive ? "yes" : "no")],
               [
-                "Could continue on",
+                "Failover-ready on",
                 ({ members, problem }) => (
                   <>
                     {members.map(({ member, canContinue }) => (
@@ -60,7 +60,7 @@ export function Logical({ version }: { readonly version: number }) {
         {(rows) => (
           <Table
             rows={rows}
-            empty="None is declared."
+            empty="None is managed by guacamole."
             columns={[
               ["Name", ({ name }) => name],
               ["Database", ({ database }) => database],

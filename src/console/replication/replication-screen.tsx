@@ -59,7 +59,7 @@ function Standbys({ cluster }: Props) {
               const delay = delayOf(name);
               return [
                 isInCohort ? "synchronous" : "asynchronous",
-                ...(delay == null ? [] : [`${renderSpan(delay.ms)} late`]),
+                ...(delay == null ? [] : [`${renderSpan(delay.ms)} delay`]),
                 ...(tags.isNoFailover || delay != null ? ["never promoted"] : []),
               ].join(", ");
             },
@@ -80,7 +80,7 @@ function Slots({ cluster }: Props) {
         {(slots) => (
           <Table
             rows={slots}
-            empty="No slot is declared."
+            empty="No slot is managed by guacamole."
             columns={[
               ["Slot", ({ name, isDeclared }) => (isDeclared ? name : `${name} (being dropped)`)],
               ["For", ({ owner }) => owner ?? "a client"],
@@ -119,8 +119,8 @@ function describeModes({ mode, isModeChosen, roles = {} }: PoolerDocument["setti
   const but =
     others.length === 0
       ? ""
-      : `, but by ${mode === "session" ? "transaction" : "session"} for ${listed(others)}`;
-  return `They pool by ${mode}${isModeChosen === false ? " (not chosen)" : ""}${but}.`;
+      : `, but ${mode === "session" ? "transaction" : "session"} for ${listed(others)}`;
+  return `Pool mode: ${mode}${isModeChosen === false ? " (not chosen)" : ""}${but}.`;
 }
 
 function Poolers() {
@@ -158,7 +158,7 @@ function Poolers() {
                 ],
               ]}
             />
-            {unheard.length > 0 && <p class="quiet">Nothing is known of a pooler on {listed(unheard)}.</p>}
+            {unheard.length > 0 && <p class="quiet">No pooler status from {listed(unheard)}.</p>}
           </>
         )}
       </Loaded>

@@ -109,7 +109,7 @@ function findConflict(own: OwnWal, reign: Reign): string | null {
     const here = epochOfTimeline(own.promises, timeline);
     const there = epochOfTimeline(theirs, timeline);
     if (presentNumber(reign, timeline, here) !== presentNumber(reign, timeline, there))
-      return `its data has another history than the primary's, as after a restore: timeline ${timeline} was written under epoch ${here} here, but ${there} there`;
+      return `it needs a new clone: its data has diverged from the primary's on timeline ${timeline}, as is normal after a restore`;
   }
   return null;
 }

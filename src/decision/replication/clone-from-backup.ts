@@ -59,7 +59,7 @@ export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   if (isNamedByReign(state, selfId))
     return mayLeaveCohort(view, reign)
       ? wait("leaving-cohort", clone.replace)
-      : instead("commits or a failover may wait for this member");
+      : instead("commits or a failover may have to wait for this member");
   // Only the primary keeps WAL until it is archived.
   const source = upstreamOf(state, reign.primaryId);
   return { ...act("cloning-from-backup", { ...clone, source, backup }), detail: clone.replace };
@@ -87,7 +87,7 @@ export function decideGivingUp(view: MemberView): Plan | null {
 
 function whyGiveUp(view: MemberView, { step, workedMs, stillMs }: BackupAttempt): string | null {
   if (view.backupCloneProblem != null) return view.backupCloneProblem;
-  if (!wantsBackup(view.state, view.selfId)) return "an operator has chosen the primary";
+  if (!wantsBackup(view.state, view.selfId)) return "an operator chose to clone from the primary";
   const still = `backup ${step}: no progress for ${Math.round(stillMs / 1_000)} s`;
   if (stillMs >= ATTEMPT_STILL_MS_MAX) return still;
   const isLong = stillMs >= Math.max(NEEDED_STILL_MS_MAX, workedMs * PAUSE_SHARE);
@@ -107,12 +107,12 @@ function isNeededForCommits(view: MemberView): boolean {
 function backupToClone(view: MemberView, { lineage }: Reign): BackupToClone | string {
   const { state, backups, primary } = view;
   const { systemIdentifier } = state;
-  if (backups == null || lineage === null || systemIdentifier === null) return "the history is not known";
+  if (backups == null || lineage === null || systemIdentifier === null) return "the timeline is not known";
   if ("problem" in backups) return backups.problem;
   const restoreCommand = restoreCommandOf(state.spec);
   if (restoreCommand === "") return "restore_command is not set";
   const foreign = primary?.status.archive?.foreignFrom ?? primary?.status.archive?.conflicts?.[0];
-  if (foreign !== undefined) return `the archive has ${foreign} from another server`;
+  if (foreign !== undefined) return `the archive contains ${foreign} from another server`;
   const backup = newestFitting(state, lineage, backups.report.backups);
   if (typeof backup === "string") return backup;
   const postgres = primary?.status.postgres;
@@ -144,8 +144,8 @@ function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly 
     lineage,
     null,
   );
-  if (newest === null) return "no backup is on the primary's history";
+  if (newest === null) return "no backup belongs to the primary's timeline history";
   const flaw = standingsOf(state, own).find(({ backup }) => backup === newest)?.flaw;
   if (flaw != null) return flaw;
-  return newest.lacksTablespace === true ? `a tablespace is newer than backup ${newest.name}` : newest;
+  return newest.lacksTablespace === true ? `a tablespace was created after backup ${newest.name}` : newest;
 }

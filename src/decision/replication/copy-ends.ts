@@ -53,7 +53,7 @@ export function whyUnwanted(view: MemberView, plan: Plan, copy: RunningCopy): st
   // A clone that advances is the one that the operator asks for.
   const isAskedAgain = (reinitOf(view)?.id ?? copy.reinitId) !== copy.reinitId;
   return isAskedAgain && copy.stillMs >= STILL_MS_MIN
-    ? "it stands still, and a new clone is requested"
+    ? "it makes no progress, and a new clone is requested"
     : null;
 }
 
@@ -70,7 +70,7 @@ export function whyStalled(view: MemberView, copy: RunningCopy, nowMs: number): 
   const { streamMs, serverMs } = patienceOf(view.state.spec);
   const lostMs = Math.max(STILL_MS_MIN, streamMs);
   if (source === null || stillMs < lostMs) return null;
-  const still = `it has stood still for ${Math.round(stillMs / 1_000)} s (${phase})`;
+  const still = `it has made no progress for ${Math.round(stillMs / 1_000)} s (${phase})`;
   const savedMs = copy.kind === "clone" ? Math.min(workedMs, OUTAGE_MS_MAX) : 0;
   const lost = whyLost(view, source, Math.max(lostMs, savedMs), nowMs);
   if (lost !== null) return `${still}, and ${lost}`;
@@ -90,12 +90,12 @@ function whyLost(view: MemberView, source: Upstream, limitMs: number, nowMs: num
   const address = `${source.host}:${source.port}`;
   if (source.outside !== undefined) {
     const isReplaced = following?.address != null && !isSameAddress(following.address, address);
-    return isReplaced ? "the source has another primary" : null;
+    return isReplaced ? "the source now has a different primary" : null;
   }
   const seen = memberAt(view, address);
   const nextId = following?.headId ?? reign?.primaryId;
   if (nextId === undefined || nextId === seen?.id) return null;
   const hasOther = nextId === view.selfId || isHeard(view, view.observations.get(nextId), nowMs);
   const isSilent = nowMs - (seen?.observation?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= limitMs;
-  return hasOther && isSilent ? "its source's member is silent, while another server can be copied" : null;
+  return hasOther && isSilent ? "its source is not responding, and another server can be copied" : null;
 }

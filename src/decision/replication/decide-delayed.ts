@@ -126,22 +126,25 @@ export function decideDelayed(
   const { ms, untilMs = null, fork } = delay;
   const told = (detail: string) => wait("delayed", detail);
   if (fork === "restart" || (untilMs === null && present !== null)) return "restart";
-  if (fork === "halt") return told("stays where it is until the archive has WAL of the new primary");
+  if (fork === "halt") return told("replay is paused until the archive has WAL from the new primary");
   if (fork === "retry-later")
     return told("its restore_command does not find the timeline of the new primary");
   const isBeginning = walReceiver !== null && late?.isWaiting !== true;
   if (untilMs === null)
     return told(isBeginning ? "its delay begins with the next commit" : `${formatDuration(ms)} late`);
   if (late === undefined || hasPassed(late, untilMs))
-    return told("it is past the chosen moment, and cannot go back: it stays where it is");
+    return told("replay is already past the target time and cannot go back, so it stays paused");
   if (present !== untilMs || late.lacksWal === "no-more") return "restart";
-  if (late.lacksWal === "still") return told("waits until the archive has the chosen moment");
-  if (isPaused !== true) return told("replays up to the chosen moment");
-  const locked = late.hasLocks === true ? "; an open transaction locks a table, which cannot be read" : "";
-  if (late.shortOfXid === undefined) return told(`stays at the chosen moment${locked}`);
+  if (late.lacksWal === "still") return told("waiting for the archive to have WAL up to the target time");
+  if (isPaused !== true) return told("replaying up to the target time");
+  const locked =
+    late.hasLocks === true
+      ? "; a transaction that is open at that point locks a table, so that table cannot be read"
+      : "";
+  if (late.shortOfXid === undefined) return told(`paused at the chosen moment (--until)${locked}`);
   const early =
     late.replayedAtMs === null ? "" : ` ${formatDuration(Math.max(1, untilMs - late.replayedAtMs))}`;
   return told(
-    `stays${early} before the chosen moment, where a transaction that is still open then begins to lock or drop something; a later moment passes that${locked}`,
+    `paused${early} before the chosen moment (--until), just before a transaction that is still open at that time locks or drops something; choose a later time to replay past it${locked}`,
   );
 }

@@ -71,7 +71,7 @@ export function describeFailure({ kind, source, count, why }: FailedCopy): strin
 /** The latest one, and what else was tried. @param failures at least one, the latest last. */
 export function describeFailures(failures: readonly FailedCopy[]): string {
   const told = failures.map((each) =>
-    each === failures.at(-1) ? describeFailure(each) : `the ${each.kind} from ${each.source} was given up`,
+    each === failures.at(-1) ? describeFailure(each) : `the ${each.kind} from ${each.source} was abandoned`,
   );
   return told.join(", and ");
 }
@@ -105,7 +105,7 @@ export function failReinit(seen: Seen, { id, memberId }: Operation): Change | nu
   const mayKeep = hasOwnData(seen, memberId) && doubtOf(seen, status) === null;
   const failed = { kind: "finish-operation", operationId: id, status: "failed" } as const;
   const keepsData = mayKeep && isUnderstoodByAll(seen.state, { ...failed, message: why, keepsData: true });
-  const then = keepsData ? "keeps its data, unless that needs a clone" : "goes on trying, with pauses";
+  const then = keepsData ? "keeps its data, unless that is unusable" : "keeps retrying at intervals";
   const message = `${why}. ${name} ${then}. ${copyWayOut(why, name)}`;
   return { ...failed, message, ...(keepsData ? { keepsData } : {}) };
 }
@@ -114,8 +114,8 @@ export function failReinit(seen: Seen, { id, memberId }: Operation): Change | nu
 export function cancelReinit(seen: Seen, { id, memberId }: Operation, by: string): Change {
   const name = memberName(seen.state, memberId);
   const keepsData = hasOwnData(seen, memberId);
-  const then = keepsData ? "keeps its data. If that needs a clone, it" : "has no data to go on with, so it";
-  const message = `${by} cancelled it. ${name} ${then} is cloned all the same, until 'guacamole member stop ${name}'`;
+  const then = keepsData ? "keeps its data. If that is unusable, it" : "has no usable data, so it";
+  const message = `${by} cancelled it. ${name} ${then} is still cloned automatically; 'guacamole member stop ${name}' prevents that`;
   return {
     kind: "finish-operation",
     operationId: id,

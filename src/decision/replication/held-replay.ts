@@ -72,7 +72,7 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
   if (awaitedMs < othersMs)
     return wait(
       awaitedMs < OTHERS_MS_MAX ? "connecting" : "replaying-first",
-      "its replay is held up; other standbys may do",
+      "its WAL replay is blocked; waiting to see whether other standbys can acknowledge commits",
       "soon",
     );
   if (Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) >= FREEING_MS_MAX)

@@ -23,19 +23,19 @@ export function judgeLeftSlot(
 ): LeftSlotVerdict {
   const stays = (why: string) => ({ drops: [], stays: why });
   if (isStandby) return stays("that server is a standby");
-  if (system !== (left.system ?? system)) return stays("another server answers there now");
+  if (system !== (left.system ?? system)) return stays("a different server answers at that address now");
   // A connection string that was written by hand may lead elsewhere than to this server.
   if (left.system === null && left.source.hosts === undefined) return stays("its publisher is not known");
-  if (isHeld) return stays("a subscription of this cluster has it");
+  if (isHeld) return stays("a subscription of this cluster uses the slot");
   // A slot that PostgreSQL has given up keeps nothing.
   const keeping = slots.filter(({ database, isLost }) => database === left.source.database && !isLost);
   const slot = keeping.find(({ name }) => name === left.slot);
-  if (slot?.isInUse === true) return { ...stays("somebody uses it"), isTaken: true };
+  if (slot?.isInUse === true) return { ...stays("the slot is in use"), isTaken: true };
   const isProven =
     left.system !== null && (slot?.confirmedLsn ?? Number.POSITIVE_INFINITY) <= left.receivedLsn;
   if (slot !== undefined && !isProven)
-    return stays("it may be somebody else's by now, so guacamole leaves it alone");
+    return stays("the slot may belong to another subscriber by now, so guacamole leaves it alone");
   const copies = keeping.filter(({ name }) => new RegExp(left.copySlots).test(name));
-  if (copies.some(({ isInUse }) => isInUse)) return stays("the copy of a table still uses a slot");
+  if (copies.some(({ isInUse }) => isInUse)) return stays("a table sync worker still uses a slot");
   return { drops: [...(slot === undefined ? [] : [slot]), ...copies].map(({ name }) => name), stays: null };
 }

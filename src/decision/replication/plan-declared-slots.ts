@@ -50,17 +50,17 @@ function nextOf(
 ): SlotStatement | string | null {
   const present = observed.slots.find(({ name }) => name === slot);
   const isMarked = observed.slotMarks.has(slotMark(slot));
-  const anew = `drop it ('guacamole slot remove ${slot}'), add it again, and have the consumer copy everything anew`;
+  const anew = `drop it ('guacamole slot remove ${slot}'), add it again, and resynchronize the consumer from scratch`;
   if (present !== undefined && present.database !== inside)
     return `has the name of ${present.database === null ? "a physical slot" : `a slot of the database ${present.database}`}: choose another`;
   if (!isMarked && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
     return "has the name of a subscription's slot: choose another";
   if (present === undefined && (isMarked || isBeforeLoss))
-    return `was lost, by a change of the primary or of the major, a restore or SQL. Its consumer misses changes: ${anew}`;
+    return `was lost in a failover, switchover, major upgrade or restore, or was dropped with SQL. Its consumer has missed changes: ${anew}`;
   if (present === undefined || (present.confirmedLsn === null && !present.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };
   if (!isMarked) return { kind: "mark-logical-slot", inside, slot };
-  if (present.isLost) return `needs WAL that PostgreSQL has removed. Its consumer misses changes: ${anew}`;
+  if (present.isLost) return `needs WAL that PostgreSQL has removed. Its consumer missed changes: ${anew}`;
   return present.plugin === plugin
     ? null
     : `has the plugin ${present.plugin}, which cannot be changed: ${anew}`;

@@ -120,7 +120,7 @@ export function describeFollowerSlots({
 /** What a primary reports of slots that were made although `wal_level` is not logical. Null: there are none. */
 export function describeUncopiedSlots(seen: SeenLogicalSlots): LogicalStatus | null {
   const problem =
-    "standbys copy slots only with wal_level = logical ('guacamole config set wal_level=logical --restart')";
+    "standbys synchronize logical slots only with wal_level = logical ('guacamole config set wal_level=logical --restart')";
   const status = describeLogicalSlots({ others: [], seen, primary: null }, problem);
   return status.slots.length === 0 ? null : status;
 }

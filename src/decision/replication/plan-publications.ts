@@ -58,7 +58,7 @@ export function wantedTables(judged: readonly JudgedTable[]): Result<readonly Wa
       const other = wanted.get(tableKey(name));
       if (other !== undefined && !isAsWanted(other, each))
         return err(
-          `${name.schema}.${name.table} inherits from tables with different columns or row filters: name it, too`,
+          `${name.schema}.${name.table} inherits from tables with different columns or row filters: list it explicitly in the publication`,
         );
       wanted.set(tableKey(name), each);
     }

@@ -80,7 +80,7 @@ export function describeSlots(
     if (slot === undefined)
       return isDeclared && failure !== undefined ? [{ name, ...none, problem: failure }] : [];
     const { restartLsn, keptBytes, isActive } = slot;
-    const problem = failure ?? (isDeclared || !isActive ? null : "it is dropped when its user disconnects");
+    const problem = failure ?? (isDeclared || !isActive ? null : "it is dropped when its client disconnects");
     return [{ name, restartLsn, keptBytes, isActive, ...(problem === null ? {} : { problem }) }];
   });
 }

@@ -28,6 +28,6 @@ export function whyNotWritten(
   return refused.length === 0
     ? []
     : [
-        `it runs without powers, so it cannot write the tables of the powerful role ${refused.join(", ")}, and their changes wait. Give them to an ordinary role. Or, if you trust the owners of all its tables with the host: ALTER SUBSCRIPTION "${name}" OWNER TO postgres`,
+        `it runs unprivileged, so it cannot write to tables owned by the privileged role ${refused.join(", ")}, and their changes wait. Make an ordinary role their owner. Or, if the owners of all its tables may be trusted with superuser access: ALTER SUBSCRIPTION "${name}" OWNER TO postgres`,
       ];
 }

@@ -41,9 +41,9 @@ const NAMES_TOLD = 10;
 const NAME_MAX = 63;
 const BACKLOG = {
   waitsFor:
-    "its earlier changes to be applied, before it moves to other publications; it has to run for that",
+    "its earlier changes to be applied before it switches to other publications; it must not be paused meanwhile",
 } as const;
-const NEW_COPY = "For a new copy: drop the subscription, empty its tables, and set it again";
+const NEW_COPY = "To resynchronize: drop the subscription, truncate its tables, and create it again";
 
 /** @param spec null: it is to be dropped. */
 export function planSubscription(view: SubscriptionView, spec: SubscriptionSpec | null): LogicalPlan {
@@ -82,18 +82,18 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   const lacks =
     whyNoTrust(spec, major) ??
     (publisher === null
-      ? `its publisher cannot be asked: ${asked?.ok === false ? asked.error : "it was not asked yet"}`
+      ? `its publisher cannot be queried: ${asked?.ok === false ? asked.error : "no attempt was made yet"}`
       : whyNoPublication(spec, publisher));
   const change = present === undefined ? null : changeOf(view, spec, present);
   if (change !== null) return change;
   const losses = present === undefined ? [] : lossesOf(subscription, present);
   if (present === undefined && isHeld)
-    return ["the restored data does not have it, and its publisher may still have its slot"];
+    return ["it does not exist in the restored data, and its publisher may still have its slot"];
   if (asked?.ok === false && asked.error === PUBLISHER_LOCKED && losses.length === 0)
     return { waitsFor: "a lock on a published table" };
   if (publisher === null) return [lacks ?? "", ...losses];
   if (publisher.isSelf && spec.source.database === inside)
-    return ["it would receive its own changes, without end. Name another database in --from"];
+    return ["it would replicate its own changes in an endless loop. Name another database in --from"];
   if (present !== undefined)
     return (
       sourceOf(view, spec, present, publisher) ??
@@ -105,7 +105,7 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
     ...publisher.obstacles.slice(0, NAMES_TOLD),
     ...(spec.copiesData === false
       ? []
-      : [...whyHidden(publisher), ...whyFilled(publisher, "Empty it, or add --no-copy")]),
+      : [...whyHidden(publisher), ...whyFilled(publisher, "Truncate it, or add --no-copy")]),
   ];
   return obstacles.length > 0 ? obstacles : creationOf(view, spec, publisher);
 }
@@ -113,7 +113,7 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
 /** libpq knows `sslrootcert=system` since 16. */
 function whyNoTrust({ source }: SubscriptionSpec, major: number): string | null {
   return major < 16 && source.tls === "verify-full" && source.caFile === undefined
-    ? "PostgreSQL 15 does not know the host's authorities. Name their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt, on Red Hat /etc/pki/tls/certs/ca-bundle.crt"
+    ? "PostgreSQL 15 cannot use the system's CA certificates by default. Give their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt, on Red Hat /etc/pki/tls/certs/ca-bundle.crt"
     : null;
 }
 
@@ -195,7 +195,7 @@ function sourceOf(
       : slot.database === spec.source.database && (isSameSystem || source === present.source);
   if (!isMeant)
     return [
-      `the server and database that it names do not have its own slot ${present.slot}, so it keeps the connection that it had. To subscribe there: drop the subscription, empty its tables, and set it again`,
+      `the configured publisher does not have this subscription's slot ${present.slot}, so the previous connection is kept. To subscribe there: drop the subscription, truncate its tables, and create it again`,
       ...(slot?.database === spec.source.database
         ? [`if it is the same publisher after pg_upgrade: COMMENT ON SUBSCRIPTION "${subscription}" IS NULL`]
         : []),
@@ -204,7 +204,7 @@ function sourceOf(
   if (source === present.source) return null;
   if (!isOwn && present.isConnected && slot?.isInUse === false)
     return [
-      `it receives from one server, and nobody uses the slot ${present.slot} on the server that it names. That may be a copy of its publisher, so it keeps the connection that it had`,
+      `its slot ${present.slot} is idle on the configured publisher, while it receives changes from another server. The configured one may be a copy of the real publisher, so the previous connection is kept`,
     ];
   // Each member has another socket.
   return {
@@ -304,11 +304,11 @@ function upkeepOf(
     ...(sharesSlotWith === null
       ? []
       : [
-          `a subscription in ${sharesSlotWith} takes changes from the same slot ${present.slot}, so changes of ${namesOf(subscribed)} are missing. ${NEW_COPY}`,
+          `a subscription in ${sharesSlotWith} consumes changes from the same slot ${present.slot}, so changes of ${namesOf(subscribed)} are missing. ${NEW_COPY}`,
         ]),
     ...publisher.obstacles.slice(0, NAMES_TOLD),
     ...whyHidden(publisher),
-    ...whyFilled(publisher, `Empty it: only then ${namesOf(waiting)} can be copied`),
+    ...whyFilled(publisher, `Truncate it, so that ${namesOf(waiting)} can be synchronized`),
   ];
   if (isEnabled && obstacles.length === 0 && !isSameSet(tables, subscribed))
     return { statement: { kind: "refresh-subscription", inside, subscription, tables }, isUpkeep: true };
@@ -322,14 +322,14 @@ function upkeepOf(
 function whyFilled({ filled }: ObservedPublisher, wayOut: string): readonly string[] {
   return filled.length === 0
     ? []
-    : [`${namesOf(filled)} is to be copied, and has rows here that a copy would double. ${wayOut}`];
+    : [`${namesOf(filled)} already has rows here, which the initial sync would duplicate. ${wayOut}`];
 }
 
 function whyHidden({ hidden }: ObservedPublisher): readonly string[] {
   return hidden.length === 0
     ? []
     : [
-        `row security hides rows of ${namesOf(hidden)} from its role on the publisher, so a copy would lack them. Give that role BYPASSRLS`,
+        `row-level security hides rows of ${namesOf(hidden)} from its role on the publisher, so the initial sync would miss them. Give that role BYPASSRLS`,
       ];
 }
 
@@ -339,7 +339,7 @@ function lossesOf(
   { record, slot, tables }: ObservedSubscription,
   published: readonly string[] = tables,
 ): readonly string[] {
-  const wayOut = `${NEW_COPY}. To go on as it is: COMMENT ON SUBSCRIPTION "${name}" IS NULL`;
+  const wayOut = `${NEW_COPY}. To continue without the missing changes: COMMENT ON SUBSCRIPTION "${name}" IS NULL`;
   if (record?.isSlotLost === true)
     return [
       `its slot ${slot} was lost, so it is stopped, and changes of ${namesOf(tables)} are missing. ${wayOut}`,
@@ -348,7 +348,7 @@ function lossesOf(
   return gaps.length === 0
     ? []
     : [
-        `${namesOf(gaps)} was out of its publication, or was put in anew, so rows may be missing here. ${wayOut}`,
+        `${namesOf(gaps)} was removed from its publication for a time, or was added again, so rows may be missing here. ${wayOut}`,
       ];
 }
 

@@ -16,8 +16,8 @@ const RESTART_AFTER_MS = 1_000;
 
 const WHY_RESTART = {
   "lost-timeline": "it waits for a timeline whose primary was lost",
-  "torn-record": "it waits for the rest of a record that the old primary did not finish",
-  "damaged-wal": "it waits at damaged WAL that the new timeline has left behind",
+  "torn-record": "it waits for the rest of a WAL record that the old primary did not finish",
+  "damaged-wal": "it waits at damaged WAL that is not part of the new timeline",
 } as const;
 
 /** Stops the standby, and the next turn starts it. Null: a restart is not what it needs. */

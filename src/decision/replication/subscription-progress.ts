@@ -42,17 +42,17 @@ export function progressAfter(before: Progress | null, sample: SubscriptionSampl
 }
 
 const STANDING = {
-  copy: "the copy of its tables has not moved for a minute. A lock or an open transaction on the publisher may hold it up, or no worker is free",
+  copy: "its initial table sync has made no progress for a minute. A lock or an open transaction on the publisher may block it, or no sync worker is free",
   changes:
-    "its publisher has more WAL, and it has confirmed none for a minute. It may be in a large transaction, or the publisher holds changes back for its standbys",
+    "it has confirmed no WAL for a minute, although its publisher has more. It may be applying a large transaction, or the publisher is waiting for its own standbys",
 } as const;
 
 function whyUnwell(sample: SubscriptionSample, isFailing: boolean, pidBefore: number | null): string | null {
   const { pid, silentMs, waitsFor } = sample;
-  if (isFailing) return "it fails again and again";
-  if (pid === null || pid !== pidBefore) return "it has no lasting connection to its publisher";
+  if (isFailing) return "its worker fails repeatedly";
+  if (pid === null || pid !== pidBefore) return "it cannot stay connected to its publisher";
   if ((silentMs ?? 0) >= SILENT_MS)
-    return `its worker reads nothing${waitsFor === null ? "" : `, and waits for ${waitsFor}`}`;
+    return `its worker receives nothing${waitsFor === null ? "" : `, and waits for ${waitsFor}`}`;
   return null;
 }
 

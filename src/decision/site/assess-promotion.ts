@@ -72,10 +72,10 @@ function doubtsOf(
     );
   const ran = looksAtStopped.flatMap(({ ranAfter }) =>
     ranAfter?.timeline === end.timeline && ranAfter.lsn >= end.lsn
-      ? [`${ranAfter.address} was seen running after this site's last record had come.`]
+      ? [`${ranAfter.address} was seen running after this site had received its last WAL record.`]
       : [],
   );
   return [
-    ...new Set([...(halt === undefined ? [] : [`Following has stopped: ${halt}.`]), ...strays, ...ran]),
+    ...new Set([...(halt === undefined ? [] : [`Replication has stopped: ${halt}.`]), ...strays, ...ran]),
   ];
 }

@@ -11,7 +11,7 @@ import { seenSource } from "./follow-source.ts";
  * be behind, since no commit waits for it.
  */
 export function whyNotFollowing(view: ClusterView, following: Following, member: Member): string | null {
-  if (heardStandby(view, member.id) === null) return "does not run as a standby";
+  if (heardStandby(view, member.id) === null) return "is not running as a standby";
   const mayStream = seenSource(view) !== null && delayOf(view.state.spec, member.name) === null;
-  return mayStream && !isFed(view, following, member) ? "does not stream" : null;
+  return mayStream && !isFed(view, following, member) ? "is not streaming" : null;
 }

@@ -103,23 +103,23 @@ export function judgeCarriage(
 }
 
 const NO_COPY_YET =
-  "a copy is complete once the consumer has confirmed what was written when copying began; if it has, PostgreSQL's log on that site's head has the cause";
+  "synchronization completes once the consumer has confirmed the WAL position at which it began; if the consumer has, PostgreSQL's log on that site's standby leader shows the cause";
 const NOT_READ =
-  "nothing reads the slot now, and a copy is complete only once its consumer has confirmed what was written when copying began";
+  "no consumer reads the slot now, and synchronization completes only once its consumer has confirmed the WAL position at which it began";
 const BEHIND =
-  "the copy is behind what the consumer has confirmed; PostgreSQL's log on that site's head has the cause";
+  "the synchronized slot is behind what the consumer has confirmed; PostgreSQL's log on that site's standby leader shows the cause";
 
 /** The end of the sentence with which a handover ends. @param source as seen since. Null: it was not. */
 export function wordCarried(offered: readonly string[], source: SourcePrimary | null): string {
   if (offered.length === 0) return "";
   if (source === null)
-    return `. Its logical slots could not be looked at: 'guacamole slot list' there should show ${offered.join(", ")}`;
+    return `. Its logical slots could not be checked: 'guacamole slot list' there should show ${offered.join(", ")}`;
   const found = offered.filter((name) => source.logical?.slots.includes(name) === true);
   const missing = offered.filter((name) => !found.includes(name));
   return [
-    found.length === 0 ? "" : `. These logical slots go on there: ${found.join(", ")}`,
+    found.length === 0 ? "" : `. These logical slots remain usable there: ${found.join(", ")}`,
     missing.length === 0
       ? ""
-      : `. These logical slots were lost on the way, and their consumers have to copy everything anew: ${missing.join(", ")}`,
+      : `. These logical slots were lost in the site switchover, and their consumers must resynchronize from scratch: ${missing.join(", ")}`,
   ].join("");
 }

@@ -78,12 +78,12 @@ function decideSource(view: ClusterView, following: Following): ClusterDecision 
   for (const { primary, receivedLsn } of looks) {
     if (primary === null || !isRecorded(primary) || receivedLsn === undefined || receivedLsn <= primary.lsn)
       continue;
-    const why = `${address} has WAL up to ${formatLsn(primary.lsn)}, and this site has received up to ${formatLsn(receivedLsn)} from it: it was set back`;
+    const why = `${address} has WAL only up to ${formatLsn(primary.lsn)}, but this site has received up to ${formatLsn(receivedLsn)} from it: it was restored from a snapshot or an older copy`;
     return propose({ kind: "halt-following", epoch, why }, "source-set-back");
   }
   for (const { primary, compared } of looks) {
     if (primary === null || !isRecorded(primary) || compared?.likeness !== "other") continue;
-    const why = `${address} has other WAL before ${formatLsn(compared.lsn)} than this site has received: it was set back`;
+    const why = `${address} has different WAL before ${formatLsn(compared.lsn)} than this site has received: it was restored from a snapshot or an older copy`;
     return propose({ kind: "halt-following", epoch, why }, "source-set-back");
   }
   return null;
@@ -202,11 +202,11 @@ function whyWaiting(view: ClusterView, following: Following): ClusterDecision {
   if (look?.primary != null && look.primary.systemIdentifier === otherData(view.state)?.systemIdentifier)
     return hold("major-copying", memberName(view.state, following.headId));
   if (look?.primary != null && look.primary.systemIdentifier !== view.state.systemIdentifier)
-    return hold("source-away", `${look.primary.address} has another system identifier`);
+    return hold("source-away", `${look.primary.address} has a different system identifier`);
   if (look?.primary != null && isFormer(view, following, look.primary))
     return hold(
       "source-away",
-      `${look.primary.address} writes on timeline ${look.primary.timeline}, which the source had left. It is a former primary, or it was set back: only then 'guacamole site set --anew' helps`,
+      `${look.primary.address} writes on timeline ${look.primary.timeline}, which the source had already left. It is a former primary, or was restored from an older copy; run 'guacamole site set --anew' only in the second case`,
     );
   if (look === null || look.primary !== null)
     return hold("head-connecting", memberName(view.state, following.headId));

@@ -80,9 +80,9 @@ export function decideOffer(view: ClusterView, following: Following): ClusterDec
   if (view.nowMs < untilMs) return hold("offer-awaiting-wal", null, untilMs);
   const why =
     holders.length < needed
-      ? `${holders.length} of the ${needed} members that are needed have WAL up to ${formatLsn(offer.lsn)}`
+      ? `only ${holders.length} of the ${needed} required members have WAL up to ${formatLsn(offer.lsn)}`
       : heirs.length === 0
-        ? `no member that has all WAL has copies of the logical slots ${slots.join(", ")}`
+        ? `no member that has all WAL has synchronized the logical slots ${slots.join(", ")}`
         : "no member that has all WAL may become primary";
   return propose({ kind: "refuse-offer", term: offer.term, why }, "offer-refused");
 }

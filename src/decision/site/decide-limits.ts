@@ -32,7 +32,7 @@ export function decideRaise(
   const low = limitsBelow(own.running, theirs.wanted);
   if (low.length === 0) return null;
   if (theirs.restartId === undefined && limitsBelow(own.running, theirs.running).length === 0)
-    return { kind: "wait", why: "the writing site does not restart yet" };
+    return { kind: "wait", why: "the primary site has not begun its restart yet" };
   const occasion = JSON.stringify([theirs.wanted, theirs.restartId]);
   const unready = low.filter((name) => limitsBelow(own.wanted, theirs.wanted).includes(name));
   const { cluster = {} } = state.spec.postgres?.parameters ?? {};
@@ -44,7 +44,7 @@ export function decideRaise(
       occasion,
     };
   if (unready.length > 0) return { kind: "wait", why: "not every member has read the new value" };
-  return state.restart == null ? { kind: "restart", occasion } : { kind: "wait", why: "a restart runs" };
+  return state.restart == null ? { kind: "restart", occasion } : { kind: "wait", why: "restarting" };
 }
 
 /**
@@ -78,19 +78,19 @@ export function awaitFollowingSite(
   const isPatient = theirs?.restartId !== undefined || waitedMs(view, operationId) < timeoutMs;
   const why =
     theirs === null
-      ? "it is not heard, or does not tell its limits"
+      ? "it is not responding, or does not report its values"
       : (theirs.whyNotRaised ?? (isPatient || !isTold(waits) ? null : "it has not begun to restart"));
   if (why !== null)
     return progress(
       operationId,
       "other-site",
-      `${goesOn}: ${why}. A member there with less ${rising.join(", ")} restarts by itself when the new value arrives in the WAL`,
+      `${goesOn}: ${why}. A member there with a lower ${rising.join(", ")} restarts automatically when the new value arrives in the WAL`,
     );
   return isTold(waits)
     ? hold("restart-awaits-site", site)
     : progress(
         operationId,
         "other-site",
-        `${waits}, whose members restart with more ${low.join(", ")} first`,
+        `${waits}, whose members restart with a higher ${low.join(", ")} first`,
       );
 }

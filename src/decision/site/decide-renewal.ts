@@ -127,7 +127,7 @@ function whyKept(view: ClusterView, { address, history }: Following, other: Site
   const { upgradedFrom: from, major } = other;
   const has = `${state.link?.other?.name} has data of PostgreSQL ${major}`;
   if (from?.systemIdentifier !== state.systemIdentifier)
-    return `${has}, and what was written in this site's major is only here`;
+    return `${has}, and what was written under this site's major version exists only here`;
   const isAhead = dataMembers(state).some(({ id }) => {
     const standby = heardStandby(view, id);
     const end = standby === null ? null : wholePositionOf(standby);

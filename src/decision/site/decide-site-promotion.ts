@@ -55,7 +55,7 @@ export function decideSitePromotion(
     furthest !== undefined &&
     compareWal(furthest.position, ending.position) > 0
   ) {
-    const reason = `the source has written again after ${formatPosition(ending.position)}, so this site goes on following it`;
+    const reason = `the source has written again after ${formatPosition(ending.position)}, so this site continues to replicate from it`;
     return propose({ kind: "abort-promotion", operationId: ending.operationId, reason }, "source-moved");
   }
   const able = pledged.filter(
@@ -80,7 +80,7 @@ export function decideSitePromotion(
   const mayRestart = ending.loss !== null && carriesSlots(state) && isAtWork(view, following.headId);
   const isHeadDue = hasSlots || mayRestart;
   if (isHeadMissing && isHeadDue && nowMs < headUntilMs)
-    return hold("promotion-waiting", `for the head ${memberName(state, following.headId)}`, headUntilMs);
+    return hold("promotion-waiting", `for ${memberName(state, following.headId)}`, headUntilMs);
 
   const { leasedId } = following;
   if (

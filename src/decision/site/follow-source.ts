@@ -54,7 +54,7 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   const { postgres } = view;
   const problem = comparisonOf(view)?.problem;
   if (problem !== undefined)
-    return { ...plan, detail: `it goes on once its WAL was compared with the source's: ${problem}` };
+    return { ...plan, detail: `it resumes once its WAL is compared with the source's: ${problem}` };
   if (plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
   const source = seenSource(view);
   if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;
@@ -68,9 +68,9 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   if (view.isStarved !== true) return plan;
   const guess =
     source.walFromLsn === null
-      ? "It may have removed that WAL, which the login cannot see: let it into the database postgres, and grant it pg_ls_waldir()"
-      : "It still has that position, so it may have been set back, and have written other WAL since";
-  const detail = `the source answers, and gives no WAL that follows ${formatLsn(postgres.replayedLsn)}. ${guess}. PostgreSQL's log here has the cause. 'guacamole site set --anew' copies the source again`;
+      ? "It may have removed that WAL, which the replication role cannot check: allow that role to connect to the database postgres, and grant it EXECUTE on pg_ls_waldir()"
+      : "It still has WAL at that position, so it may have been restored from an older copy, and have written different WAL since";
+  const detail = `the source answers, but sends no WAL that continues from ${formatLsn(postgres.replayedLsn)}. ${guess}. PostgreSQL's log here has the cause. 'guacamole site set --anew' discards this site's data and clones the source again`;
   return { ...plan, detail };
 }
 
@@ -142,7 +142,7 @@ export function whyOtherTimeline(
 ): string | null {
   const { following } = state;
   return following?.address != null && mark != null && hasOtherMark(following.history, { timeline, mark })
-    ? `timeline ${timeline} begins with another record here than at the source`
+    ? `timeline ${timeline} begins with a different WAL record here than on the source`
     : null;
 }
 

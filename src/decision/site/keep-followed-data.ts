@@ -38,13 +38,13 @@ export function keepFollowedData(
   if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.failedStarts))
     return wait(
       "followed-data-kept",
-      `${need}. 'guacamole member reinit ${memberName(state, selfId)}' gives its data up`,
+      `${need}. 'guacamole member reinit ${memberName(state, selfId)}' discards its data and clones it again`,
     );
   if (fork === null || postgres.kind !== "standby") return null;
   if (fork.lsn < (postgres.walFromLsn ?? 0))
     return wait(
       "followed-data-kept",
-      `its WAL left the source's at ${formatLsn(fork.lsn)}, and it has no WAL from there to keep as a fork, so some commits may be only in this data. Save what you need. Then 'guacamole site set --anew' gives up the data of all members, or 'guacamole member reinit ${memberName(state, selfId)}' this one's`,
+      `its WAL diverged from the source's at ${formatLsn(fork.lsn)}, and that WAL is no longer there to be saved, so some commits may be only in this data. Save what you need. Then 'guacamole site set --anew' discards the data of all members, or 'guacamole member reinit ${memberName(state, selfId)}' that of this member only`,
     );
   // Only the head compares. It takes the source's epoch once it has.
   const { headId, source, epoch } = state.following;
@@ -53,7 +53,7 @@ export function keepFollowedData(
     headId !== selfId &&
     view.observations.get(headId)?.status.promises.walEpoch !== epoch
   )
-    return wait("waiting-for-primary", "the head compares its WAL with the source's first", "soon");
+    return wait("waiting-for-primary", "the standby leader compares its WAL with the source's first", "soon");
   return awaitsComparison(view)
     ? wait("connecting", "its WAL is compared with the source's first", "soon")
     : null;
@@ -63,6 +63,6 @@ export function keepFollowedData(
 export function keepWithoutWal(): Plan {
   return wait(
     "followed-data-kept",
-    "the source has removed WAL that this site needs. That is so after a long cut, and also if the source was set back: then only this site has some commits. Set a restore_command that reads the source's archive, or give this site's data up with 'guacamole site set --anew'",
+    "the source has removed WAL that this site needs. That happens after a long outage, and also if the source was restored from an older copy, in which case some commits exist only on this site. Set a restore_command that reads the source's archive, or discard this site's data with 'guacamole site set --anew'",
   );
 }

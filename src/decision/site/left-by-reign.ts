@@ -26,7 +26,7 @@ export function decideOldSlots(view: MemberView): Plan | null {
   const plan = restartStandby(view, reign);
   return {
     ...plan,
-    detail: "it has logical replication slots that no consumer may use",
+    detail: "it has logical replication slots that must be dropped, because no consumer may use them",
     actions: plan.actions.map((each) =>
       each.kind === "start" ? { ...each, dropsLogicalSlots: true } : each,
     ),

@@ -10,7 +10,7 @@ const OTHERS = 0o077;
 /** The clusters that this user has named, with their tokens. */
 export function readClusters(environment: Environment): Result<ClustersFile, string> {
   const path = pathIn(environment);
-  if (!existsSync(path)) return err(`${path} does not exist. It has a section for each cluster`);
+  if (!existsSync(path)) return err(`${path} does not exist. Create it, with a section for each cluster`);
   if ((statSync(path).mode & OTHERS) !== 0)
     return err(`${path} can be read by other users of this host, and may hold tokens: chmod 600 ${path}`);
   const text = readTextFile(path);

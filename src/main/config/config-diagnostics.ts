@@ -24,7 +24,7 @@ export function findKeyLine(text: string, key: string): number | null {
 /** Common mistakes in a line that is not TOML. */
 export function hintFor(line: string): string {
   const hidden = hiddenCharacter(line);
-  if (hidden !== null) return `: ${hidden} is in that line, type a blank instead`;
+  if (hidden !== null) return `: ${hidden} is in that line, type a plain space instead`;
   if (/=\s*(?:True|TRUE|False|FALSE)\s*(?:#|$)/.test(line)) return ": write true or false in lower case";
-  return /=\s*[^\s"'[{\d]/.test(line) ? ": text stands in double quotes" : "";
+  return /=\s*[^\s"'[{\d]/.test(line) ? ": put text in double quotes" : "";
 }

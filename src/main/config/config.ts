@@ -536,7 +536,7 @@ function supervisorSocketPath(dataDir: string, postgres: PostgresConfig | null):
 }
 
 function notRenamed(kept: string, named: string): string {
-  return `this member is ${kept} in its cluster, so the name '${named}' has no effect: to rename it, remove it and let it join again`;
+  return `this member is named ${kept} in its cluster, so the name '${named}' has no effect: to rename it, remove it and let it join again`;
 }
 
 function buildName(reader: Reader, { hostName }: HostFacts): string {
@@ -564,7 +564,7 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
   if (dataDir !== "" && (memberDataDir === dataDir || memberDataDir.startsWith(`${dataDir}/`))) {
     reader.fail(
       "postgres.data-dir",
-      "must not hold the member's own data-dir: PostgreSQL's directory is replaced as a whole",
+      "must not contain guacamole's own data-dir, because a clone replaces PostgreSQL's whole directory",
     );
   }
   const user = reader.text("postgres.user") ?? "postgres";
@@ -590,7 +590,7 @@ function buildCertificateNames(reader: Reader): readonly string[] {
   const wrong = names.find((name) => !isHostName(name));
   const example = 'names and addresses without a port, such as "orders-db.example"';
   if (wrong !== undefined)
-    reader.fail("postgres.certificate-names", `has ${example}, and not '${wrong.slice(0, 80)}'`);
+    reader.fail("postgres.certificate-names", `must list ${example}, not '${wrong.slice(0, 80)}'`);
   return names;
 }
 
@@ -604,7 +604,7 @@ function refuseSharedPorts(reader: Reader, listens: Readonly<Record<string, Host
     );
     // Port 1 stands where a listen could not be read: that was said already.
     if (other !== undefined && listen.port !== 1) {
-      reader.fail(key, `uses port ${listen.port}, which '${other.key}' has already`);
+      reader.fail(key, `uses port ${listen.port}, which '${other.key}' already uses`);
     }
     taken.push({ key, listen });
   }

@@ -47,7 +47,7 @@ function examineCommand(command: string): readonly HostFinding[] {
       {
         subject,
         state: "good",
-        detail: "archive_command syncs each file, and overwrites no other contents",
+        detail: "archive_command syncs each file to disk, and never overwrites a different file",
         hint: null,
       },
     ];
@@ -56,7 +56,7 @@ function examineCommand(command: string): readonly HostFinding[] {
   const flaws = [
     ...(isDurable === "no"
       ? [
-          "archive_command copies without a sync and a rename: a power cut loses WAL that counts as archived, and a full disk leaves half a file",
+          "archive_command copies without fsync and an atomic rename: a power failure loses WAL that counts as archived, and a full disk leaves a partial file",
         ]
       : []),
     ...(keepsOthers === "no"
@@ -68,10 +68,10 @@ function examineCommand(command: string): readonly HostFinding[] {
   if (flaws.length > 0) return flaws.map((flaw) => doubt(flaw, wayOut));
   return [
     doubt(
-      "it is not known whether archive_command stores files durably, and refuses to overwrite other contents",
+      "it is not known whether archive_command stores files durably, and whether it refuses to overwrite an existing file",
       /\bwal-g\b/.test(command)
         ? "WAL-G overwrites unless WALG_PREVENT_WAL_OVERWRITE=true is set."
-        : "Try it on a spare archive, with two files of one name. guacamole tries nothing on the live one.",
+        : "Test it on a spare archive, with two different files of the same name. guacamole does not test it on the live archive.",
     ),
   ];
 }

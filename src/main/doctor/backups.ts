@@ -26,7 +26,7 @@ export function examineBackups(postgres: PostgresConfig): readonly HostFinding[]
     tool.kind === "pg_basebackup" ? whyNotWritable(tool.directory, postgres.user) : whyNoInfo(tool, postgres);
   const hint =
     flaw instanceof StanzaMissing
-      ? "In a new cluster 'guacamole backup set --archive-stanza' creates it. Otherwise check that the repository is mounted."
+      ? "In a new cluster 'guacamole backup set --archive-stanza NAME' creates the stanza. Otherwise check that the repository is mounted."
       : "No backup can be made on this host until that is fixed.";
   const subject = "backups";
   return [
@@ -40,7 +40,7 @@ export function examineBackups(postgres: PostgresConfig): readonly HostFinding[]
 function describe(tool: BackupTool): string {
   return tool.kind === "pg_basebackup"
     ? `pg_basebackup, into ${tool.directory}`
-    : `pgBackRest reads its stanza ${tool.stanza}`;
+    : `pgBackRest can read the stanza ${tool.stanza}`;
 }
 
 function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaMissing | null {
@@ -82,11 +82,11 @@ function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly Ho
   );
   const lacking = doubt(
     `pgBackRest's configuration excludes ${excluded.join(", ")}: backups succeed, and lack that data`,
-    "Take these lines 'exclude' out, and make a full backup.",
+    "Remove these 'exclude' options, and take a full backup.",
   );
   const expiring = doubt(
-    `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' that somebody else runs removes backups and WAL that guacamole would keep`,
-    "Take that out, and set the cluster's retention with 'guacamole backup set'.",
+    `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' run outside guacamole would remove backups and WAL that guacamole would keep`,
+    "Remove these options, and set the retention with 'guacamole backup set --keep DURATION'.",
   );
   return [...(excluded.length > 0 ? [lacking] : []), ...(retention.length > 0 ? [expiring] : [])];
 }

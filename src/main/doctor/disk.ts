@@ -41,7 +41,7 @@ export async function examineDisk(subject: string, directory: string): Promise<H
     const syncsMs = await within(timeSyncs(standing), ANSWER_MS_MAX, { clock: systemClock, what: "writing" });
     return { subject, ...judgeDisk(directory, { type, freeBytes: bavail * bsize, syncsMs }) };
   } catch (error) {
-    const detail = `${standing} takes no writes: ${messageOf(error)}`;
+    const detail = `${standing} is not writable: ${messageOf(error)}`;
     const isToBeMade = standing !== directory;
     const hint = isToBeMade
       ? `Create ${directory} for the user who runs the member (systemd: StateDirectory).`
@@ -57,17 +57,17 @@ export function judgeDisk(directory: string, facts: DiskFacts): Omit<HostFinding
   const median = sorted[Math.floor(sorted.length / 2)] ?? null;
   const slowest = sorted.at(-1) ?? 0;
   const speed =
-    median === null ? "" : `, a sync takes ${median.toFixed(1)} ms (the slowest ${slowest.toFixed(1)})`;
+    median === null ? "" : `, fsync takes ${median.toFixed(1)} ms (slowest: ${slowest.toFixed(1)} ms)`;
   const unfit = UNFIT.get(type);
   const doubts = [
     ...(unfit === undefined ? [] : [unfit]),
-    ...(freeBytes < SCARCE_BYTES ? ["there is little space"] : []),
-    ...((median ?? 0) > SLOW_SYNC_MS ? ["the disk is slow, and each commit waits for a sync"] : []),
+    ...(freeBytes < SCARCE_BYTES ? ["there is little free space"] : []),
+    ...((median ?? 0) > SLOW_SYNC_MS ? ["the disk is slow, and each commit waits for an fsync"] : []),
   ];
   return {
     state: doubts.length === 0 ? "good" : "doubtful",
     detail: `${directory}: ${renderBytes(freeBytes)} free${speed}`,
-    hint: doubts.length === 0 ? null : `Mind: ${doubts.join("; ")}.`,
+    hint: doubts.length === 0 ? null : `Note: ${doubts.join("; ")}.`,
   };
 }
 

@@ -76,7 +76,7 @@ function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly Ho
   if (!read.ok) return [...findings, { subject, state: "wrong", detail: read.error, hint: null }];
   const early = whyClientsWait(read.value, NO_OWN_TLS, wallMs);
   const problems = [...(early === null ? [] : [early]), ...listProblems(read.value, wallMs)];
-  const hint = "They can sign for every role that a rule lets in by its certificate.";
+  const hint = "These CAs can issue a certificate for any role that logs in with one.";
   return problems.length === 0
     ? [...findings, { subject, state: "good", detail: clients.caFile, hint }]
     : [...findings, { subject, state: "doubtful", detail: problems.join("; "), hint: null }];
@@ -92,7 +92,7 @@ function examineCertificate(
   const { endsAtMs } = own.value;
   const isSoon = endsAtMs < wallMs + ENDS_SOON_MS;
   const detail = `${files.certificateFile}, ${endsAtMs < wallMs ? "ended" : "until"} ${new Date(endsAtMs).toISOString()}`;
-  const hint = isSoon ? "A renewed one is taken from the same files, without a restart." : null;
+  const hint = isSoon ? "Put a renewed certificate into the same files; no restart is needed." : null;
   return { subject, state: isSoon ? "doubtful" : "good", detail, hint };
 }
 
@@ -136,7 +136,7 @@ function examineWebhook(config: WebhookConfig): HostFinding {
       hint: "Correct [notify]: this host sends nothing.",
     };
   const detail = config.secretFile === null ? "not signed" : `signed with ${config.secretFile}`;
-  return { subject, state: "good", detail, hint: "'guacamole notify test' tries the receiver." };
+  return { subject, state: "good", detail, hint: "'guacamole notify test' sends a test notification." };
 }
 
 /** As a sentence. Null: it can be run. */

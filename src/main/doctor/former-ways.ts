@@ -23,8 +23,8 @@ export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<re
     const ways = await findFormerWays(paths);
     const hasGuard = existsSync(guardFileOf(paths));
     const unguarded = doubt(
-      `${paths.dataDirectory}/postgresql.conf can start PostgreSQL without guacamole: guacamole's line in it is gone, or the file that it includes`,
-      "A running member writes both again, or logs why not. Keep your configuration tool from replacing that file.",
+      `PostgreSQL can be started without guacamole: guacamole's include line in ${paths.dataDirectory}/postgresql.conf is missing, or the included file is`,
+      "A running member restores both, or logs why it cannot. Stop your configuration management from replacing that file.",
     );
     return [
       ...((hasGuard || existsSync(ownGuardFileOf(paths))) && !(await isDataGuarded(paths))

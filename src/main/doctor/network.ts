@@ -64,7 +64,7 @@ export async function examineSupervisor(socket: string): Promise<HostFinding> {
     const detail = `its supervisor listens on ${socket}; its container is not checked`;
     return { subject, state: "good", detail, hint: null };
   }
-  const detail = `its programs are not here, and no supervisor listens on ${socket}`;
+  const detail = `its binaries are not installed here, and no supervisor listens on ${socket}`;
   const hint =
     "Start PostgreSQL's container with that directory as a shared volume, or install PostgreSQL here.";
   return { subject, state: "wrong", detail, hint };
@@ -90,8 +90,8 @@ export async function examineAddresses({
   const found = await Promise.all(hosts.map(async (host) => ({ host, addresses: await addressesOf(host) })));
   const unknown = found.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host);
   if (unknown.length > 0) {
-    const detail = `${unknown.join(", ")} cannot be resolved on this host, and other hosts are told to connect to it`;
-    return [{ subject, state: "wrong", detail, hint: "Correct advertise, or the name's entry in DNS." }];
+    const detail = `${unknown.join(", ")} cannot be resolved on this host, but is advertised to the other members`;
+    return [{ subject, state: "wrong", detail, hint: "Correct the 'advertise' setting, or DNS." }];
   }
   const ipv6Only = found.filter(({ addresses }) => !addresses.some(isIPv4)).map(({ host }) => host);
   const deaf = endpoints
@@ -101,7 +101,7 @@ export async function examineAddresses({
     )
     .map(({ key }) => `${key}.listen`);
   if (deaf.length > 0) {
-    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, and only IPv4 is open in ${deaf.join(", ")}`;
+    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, but only an IPv4 address is set in ${deaf.join(", ")}`;
     return [
       { subject, state: "doubtful", detail, hint: 'Listen on "[::]:PORT", and for PostgreSQL on "*:PORT".' },
     ];
@@ -114,7 +114,7 @@ export async function examineAddresses({
     const detail = other
       .map(({ key, port, listened }) => `${key} listens on port ${listened}, and others connect to ${port}`)
       .join("; ");
-    const hint = `Right if something forwards that port; else set ${other.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
+    const hint = `That is correct if the port is forwarded. Otherwise set ${other.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
     return [{ subject, state: "doubtful", detail, hint }];
   }
   const own = found.filter(({ addresses }) => isLoopback(addresses[0] ?? ""));
@@ -125,7 +125,7 @@ export async function examineAddresses({
         subject,
         state: "doubtful",
         detail,
-        hint: "That only works if all members run on this machine. Otherwise correct advertise.",
+        hint: "That only works if all members run on this machine. Otherwise correct 'advertise' in guacamole.toml.",
       },
     ];
   }

@@ -86,9 +86,9 @@ export function judgeOpenFiles(
   isRunning: boolean,
 ): Omit<HostFinding, "subject"> {
   const needed = clients + FILES_BESIDE_CLIENTS;
-  const detail = `${isRunning ? "PgBouncer" : "no pooler runs; this command"} may open ${limit}, and about ${needed} are needed`;
+  const detail = `${isRunning ? "PgBouncer" : "no pooler runs; this command"} may open ${limit} files, and about ${needed} are needed`;
   if (limit >= needed) return { state: "good", detail, hint: null };
   const hint =
-    "Lower 'guacamole pooler set --max-clients', or raise LimitNOFILE of guacamole's service and reboot the host: a restart of guacamole leaves the running processes as they are.";
+    "Allow fewer clients with 'guacamole pooler set --max-clients N', or raise LimitNOFILE of guacamole's service and reboot the host: restarting guacamole does not change the limit of running processes.";
   return { state: "doubtful", detail, hint };
 }

@@ -41,7 +41,7 @@ export function examineData(
   const beside = dataDirectory === dataDir ? null : dirname(dataDirectory);
   const flaw = whyNotWritable(isMade ? null : parent, user) ?? whyNotWritable(beside, user);
   if (flaw !== null) {
-    const hint = `guacamole keeps its files beside ${dataDir}, so it cannot be a mount point: use a directory inside it.`;
+    const hint = `guacamole keeps its files next to ${dataDir}, so that cannot be a mount point: use a directory inside it.`;
     return { subject, state: "wrong", detail: flaw, hint };
   }
   const contents = inspectDataDirectory(dataDir, installation.ok ? installation.value.major : 0);
@@ -62,7 +62,7 @@ export function examineData(
   const [mounted] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];
   if (mounted !== undefined) {
     const detail = `${mounted} is a mount point, so this member cannot be cloned again`;
-    const hint = "Mount that disk elsewhere, and put a symbolic link to a directory on it there.";
+    const hint = "Mount that disk elsewhere, and put a symbolic link to a directory on it in this place.";
     return { subject, state: "doubtful", detail, hint };
   }
   const detail =
@@ -75,7 +75,7 @@ export function examineWatchdog({ mode, device }: WatchdogConfig, user: string):
   if (mode === "off") return [];
   const subject = "watchdog";
   const isThere = existsSync(device);
-  const flaw = isThere ? whyNotWritable(device, user) : `there is no ${device}`;
+  const flaw = isThere ? whyNotWritable(device, user) : `${device} does not exist`;
   if (flaw === null) return [{ subject, state: "good", detail: device, hint: null }];
   const hint = isThere
     ? "A udev rule can give it to that user."

@@ -42,13 +42,13 @@ export function judgeRemoveIpc(root: string, user: PostgresUser, dataDir: string
   if (uid <= systemUidMax(root)) return good(`${username} is a system user`);
   const { isOn, source } = removeIpcIn(root);
   if (!isOn) return good(`RemoveIPC is off (${source})`);
-  if (existsSync(join(root, "var/lib/systemd/linger", username))) return good(`${username} lingers`);
+  if (existsSync(join(root, "var/lib/systemd/linger", username))) return good(`linger is on for ${username}`);
   if (sharedMemoryTypeOf(dataDir) === "mmap") return good("dynamic_shared_memory_type is mmap");
   return [
     {
       subject,
       state: "doubtful",
-      detail: `RemoveIPC is on (${source}), and ${username} (uid ${uid}) is no system user: when a login or cron job of that user ends, logind removes PostgreSQL's shared memory, and PostgreSQL refuses new sessions`,
+      detail: `RemoveIPC is on (${source}), and ${username} (uid ${uid}) is not a system user: when a login or cron job of that user ends, logind removes PostgreSQL's shared memory, and PostgreSQL refuses new sessions`,
       hint: `Set RemoveIPC=no in /etc/systemd/logind.conf and restart systemd-logind, or run 'loginctl enable-linger ${username}'.`,
     },
   ];

@@ -26,7 +26,7 @@ export async function examineSpecFile(config: MemberConfig): Promise<readonly Ho
       },
     ];
   const hint =
-    "Its settings count until the cluster has data. Afterwards 'guacamole apply -f' applies a change.";
+    "Its settings apply until the cluster is initialized. After that, apply changes with 'guacamole apply -f FILE'.";
   const detail = `${specFile}, for ${clusterName}${linksOf(plan.value)}`;
   return [{ subject, state: "good", detail, hint: config.founding.specFile === undefined ? null : hint }];
 }
@@ -44,6 +44,6 @@ function whyClosed({ dataDir, postgres }: MemberConfig, files: readonly string[]
 }
 
 function linksOf({ follow, followers }: SitePlan): string {
-  if (follow !== null) return `, which follows ${"site" in follow ? follow.site : "a server"}`;
-  return followers.map(({ site }) => `, which ${site} follows`).join("");
+  if (follow !== null) return `, a standby cluster of ${"site" in follow ? follow.site : "a server"}`;
+  return followers.map(({ site }) => `, with the standby cluster ${site}`).join("");
 }

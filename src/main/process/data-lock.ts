@@ -58,7 +58,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
     const holder: StartedProcess | null = asked ?? standInOf(path);
     if (isStandIn || holder === null || clock.nowMs() >= untilMs) {
       closeSync(file);
-      return err(`another guacamole runs on data-dir ${dataDir}: each member needs one of its own`);
+      return err(`another guacamole process uses data-dir ${dataDir}: each member needs one of its own`);
     }
     if (asked === null) {
       onTakeOver(holder.pid);

@@ -26,7 +26,7 @@ export async function readNewSecret(question: string): Promise<string | null> {
     if (typed === null || typed === "" || process.stdin.isTTY !== true) return typed;
     const again = await readSecret("Again: ");
     if (again === null || again === typed) return again;
-    process.stderr.write("These were different. Type it again.\n");
+    process.stderr.write("The two entries do not match. Try again.\n");
   }
 }
 

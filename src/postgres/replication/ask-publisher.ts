@@ -128,7 +128,7 @@ async function askHosts<Facts extends PublisherServer>(
     asked.map((each) => each.then((answer) => (isMeant(answer) ? first.resolve(answer) : answer))),
   );
   const none = all.then(
-    (answers) => answers.find((each) => each?.ok === false) ?? err("none of its hosts takes writes"),
+    (answers) => answers.find((each) => each?.ok === false) ?? err("none of its hosts accepts writes"),
   );
   return Promise.race([first.promise, none]);
 }
@@ -168,7 +168,7 @@ async function ask<Facts>(
     const query = async <Row>(text: string, limitMs = deadlineMs): Promise<Row> => {
       const asked = sql.unsafe<Row[][]>(GUEST_STATEMENTS + limitsOf(limitMs) + text).simple();
       const row = (await within(asked, limitMs, { clock, what: "the publisher" })).at(-1)?.[0];
-      if (row === undefined) throw new Error("it answers with no row");
+      if (row === undefined) throw new Error("the publisher returned no row");
       return row;
     };
     return ok(await work(query));

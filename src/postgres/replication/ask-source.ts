@@ -31,7 +31,7 @@ export async function askSource(
   if (!asked.ok) return err(asked.error.message);
   const [version = "", ...locations] = asked.value.lines;
   const major = Math.floor(Number(version) / 10_000);
-  if (!(major > 0)) return err(`it says that its version is '${version}'`);
+  if (!(major > 0)) return err(`it reports the version '${version}'`);
   // One in the data directory (`allow_in_place_tablespaces`) has no place of its own.
   return ok({ major, tablespaces: locations.filter((location) => location.startsWith("/")) });
 }

@@ -99,7 +99,7 @@ export class RowFilterTrials {
       if (rows === null) {
         await sql.unsafe("SELECT pg_terminate_backend($1::int, $2::bigint)", [own?.pid ?? null, TRIAL_MS]);
         return {
-          verdict: err(`PostgreSQL has not parsed it within ${TRIAL_MS} ms`),
+          verdict: err(`PostgreSQL has not parsed it within ${TRIAL_MS / 1_000} s`),
           untilMs: this.#clock.nowMs() + SLOW_AGAIN_MS,
         };
       }

@@ -40,7 +40,7 @@ export class SealedStandby extends ScratchServer {
   #wantedWal: string | null = null;
   #hasReachedGoal = false;
   #fatal: string | null = null;
-  #lastWords = "it says nothing";
+  #lastWords = "PostgreSQL logged no reason";
 
   constructor(options: SealedStandbyOptions) {
     const { binDirectory, dataDirectory, workDirectory, parameters, signal } = options;

@@ -35,7 +35,7 @@ export async function surveyPrimary(
   const failed = !asked.ok ? asked.error : !bySql.ok && bySql.error.wasCancelled ? bySql.error : null;
   if (failed !== null || !asked.ok)
     return err(
-      `${server.host}:${server.port} cannot be asked: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
+      `${server.host}:${server.port} cannot be queried: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
     );
   const [version, checksums, hints, segment = "", ...rest] = asked.value.lines;
   const segmentMb = megabytesOf(segment);

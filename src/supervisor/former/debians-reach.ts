@@ -35,7 +35,7 @@ export interface DebiansPlaces {
 const DEBIAN: DebiansPlaces = { configurations: DEBIAN_ROOT, data: "/var/lib/postgresql" };
 const NOTE = "A purge removes this file instead of the data of guacamole.";
 const SHARES =
-  "That cluster has this one's data, WAL or a tablespace among its own. Move them apart, or hide it if it is a former copy.";
+  "That Debian cluster's directories contain this cluster's data, WAL or a tablespace. Separate them, or hide the Debian cluster if it is only a former copy.";
 
 /** Changes what may be written. PostgreSQL may run, and is not touched. */
 export function keepFromDebian(paths: StatePaths, debian = DEBIAN): void {

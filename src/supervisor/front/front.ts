@@ -194,7 +194,7 @@ export class Front {
   async handle(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
     if (request.kind === "look") return this.#look(request, line);
     if (this.#isEnding && request.kind !== "stop")
-      return { ok: false, code: "unavailable", message: "the supervisor ends" };
+      return { ok: false, code: "unavailable", message: "the supervisor is shutting down" };
     if (this.#ending !== null && line !== null) {
       const refusal = this.#ending.refusalOf(request);
       if (refusal !== null) return refusal;
@@ -282,7 +282,7 @@ export class Front {
     if (oldest === undefined || this.#options.clock.nowMs() - oldest.sinceMs < LOOK_PATIENCE_MS) return null;
     const stalled = this.#stalledDisk;
     if (stalled === undefined) return null;
-    const message = `the supervisor waits for the disk of its ${stalled.place} directory`;
+    const message = `the supervisor is blocked on the disk of its ${stalled.place} directory`;
     return { ok: false, code: "unavailable", message, disks: this.#diskStatus };
   }
 

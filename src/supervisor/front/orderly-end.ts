@@ -174,7 +174,7 @@ export class OrderlyEnd {
     const word = () => (this.#word?.step === this.#step ? this.#word : { awaited: "the member" });
     await this.#until(() => (isGone() ? null : (word().awaited ?? null)));
     const why = isGone() ? "the member does not answer" : this.#word?.whyNoHandOver;
-    if (why !== undefined) this.#note(`Nothing is handed over: ${why}.`);
+    if (why !== undefined) this.#note(`No switchover before the shutdown: ${why}.`);
   }
 
   async #drainPooler(): Promise<void> {
@@ -275,7 +275,7 @@ export class OrderlyEnd {
   #noteUnseen(error: unknown): void {
     if (this.#options.guard.server === null) return;
     this.#note(
-      `PostgreSQL does not say which transactions run: ${messageOf(error).replace("PgBouncer", "it")}.`,
+      `The running transactions could not be read from PostgreSQL: ${messageOf(error).replace("PgBouncer", "it")}.`,
     );
   }
 

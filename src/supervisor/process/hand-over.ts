@@ -36,7 +36,7 @@ export class HandOver {
     { kind }: SupervisorRequest,
     carryOut: () => Promise<SupervisorResponse>,
   ): Promise<SupervisorResponse> {
-    if (this.#isGranted) return refused("the next supervisor takes this one's place");
+    if (this.#isGranted) return refused("a new supervisor is replacing this one");
     if (MESSAGES[kind].lane === "interruptible") return carryOut();
     this.#underWay += 1;
     try {
@@ -49,8 +49,7 @@ export class HandOver {
   /** @param seen the present state. */
   answer(seen: SupervisorResponse): SupervisorResponse {
     if (!seen.ok) return seen;
-    const why =
-      this.#underWay > 0 ? "it is replaced once it has done what it was asked for" : whyBusy(seen.look);
+    const why = this.#underWay > 0 ? "it is replaced once its current requests are done" : whyBusy(seen.look);
     if (why !== null) return refused(why);
     this.#isGranted = true;
     return seen;

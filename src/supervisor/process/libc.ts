@@ -181,11 +181,11 @@ const ECONNREFUSED = 111;
 const EMSGSIZE = 90;
 const EPROTOTYPE = 91;
 const WHY: Readonly<Record<number, string>> = {
-  [ENOENT]: "there is no such socket",
+  [ENOENT]: "the socket does not exist",
   [EACCES]: "this user may not write to it",
-  [EMSGSIZE]: "the message is longer than it takes",
-  [EPROTOTYPE]: "it is no socket for datagrams",
-  [ECONNREFUSED]: "nobody listens there",
+  [EMSGSIZE]: "the message is too long for it",
+  [EPROTOTYPE]: "it is not a datagram socket",
+  [ECONNREFUSED]: "nothing is listening on it",
 };
 
 /** A descriptor through which datagrams go to the Unix socket at a path (`@NAME`: of no path); a text says why there is none. */
@@ -342,7 +342,7 @@ function copyDescriptor(pid: number, theirs: number): number | null {
 }
 
 function whyNot(code = errorNumber()): string {
-  return WHY[code] ?? `error ${code} of the system`;
+  return WHY[code] ?? `system error ${code}`;
 }
 
 function errorNumber(): number {

@@ -69,7 +69,7 @@ export class MemberGuard {
     this.#usedMs = null;
     this.#unwatch?.();
     try {
-      if (!isSameProcess(pid, startTicks)) throw new Error("no such process is to be seen from here");
+      if (!isSameProcess(pid, startTicks)) throw new Error("that process is not visible from here");
       if (statSync(`/proc/${pid}`).uid !== userInfo().uid) throw new Error("it runs as another system user");
       const started = readHowStarted(pid, startTicks);
       const lent = storeKey === undefined ? {} : { [LENT_KEY_VARIABLE]: storeKey };

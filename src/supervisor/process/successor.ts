@@ -95,7 +95,7 @@ export async function takePlace(options: SuccessorOptions): Promise<LockHolder> 
   }
   const deadlineMs = clock.nowMs() + LOCK_DEADLINE_MS;
   while (!lock.take()) {
-    if (clock.nowMs() > deadlineMs) throw new Error(`process ${before.pid} does not let go of the lock`);
+    if (clock.nowMs() > deadlineMs) throw new Error(`process ${before.pid} does not release the lock`);
     await clock.sleep(POLL_MS);
   }
   return before;
@@ -125,7 +125,7 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
     const seen = await ask(client, { kind: "look", isPatient: true });
     const { supervisor } = seen.look;
     if (supervisor?.release === release && Bun.deepEquals(supervisor.startedWith, startedWith))
-      throw new Error(`the program on disk is of its release, ${release}: restart the member`);
+      throw new Error(`guacamole on disk is still release ${release}: restart the member`);
     const untold = seen.look.busy === undefined ? untoldJob(options) : null;
     // At once: a backup that has just ended is known only to the old supervisor, until the leader has asked.
     if (untold !== null) throw new Error(`it is replaced once this is done: ${untold}`);
@@ -153,5 +153,5 @@ function whyLeaseIsShort({ paths, hostTime }: SuccessorOptions): string | null {
   if (lease === null || lease.bootId !== hostTime.bootId || !lease.isReigning) return null;
   const wholeMs = lease.durationMs - stopBudgetMs(lease.durationMs);
   const leftMs = stopsAtMs(lease) - hostTime.nowMs();
-  return leftMs > wholeMs / 2 ? null : "it is replaced once the lease of PostgreSQL is renewed";
+  return leftMs > wholeMs / 2 ? null : "it is replaced once the primary's lease is renewed";
 }

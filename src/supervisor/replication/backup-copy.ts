@@ -191,7 +191,7 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   const requireTablespaces = (directory: string): void => {
     const present = readdirSync(join(directory, "pg_tblspc"));
     const [, newer] = [...homes].find(([oid]) => !present.includes(oid)) ?? [];
-    if (newer !== undefined) throw new Error(`the tablespace in ${newer} is newer than it`);
+    if (newer !== undefined) throw new Error(`the tablespace in ${newer} was created after the backup`);
   };
   // A tablespace that the primary no longer has is dropped during the replay, and its directory may be gone.
   const copying = { ...options, homeFor: (oid: string) => homes.get(oid) ?? workDirectory };

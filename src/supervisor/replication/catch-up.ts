@@ -80,7 +80,7 @@ async function replay(run: CatchUp, label: Label): Promise<void> {
     const endLsn = await replayArchive(run, label, nextLsn);
     const stuck = await streamRest(run);
     if (stuck === null) return;
-    if (round === ROUNDS_MAX) throw new Error(`its replay does not go on: ${stuck.problem}`);
+    if (round === ROUNDS_MAX) throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
     const wanted = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
     // At its first start the server wants the checkpoint, and then the WAL before it.
     const hasBegun = !existsSync(join(run.dataDirectory, "backup_label"));
@@ -102,13 +102,13 @@ async function bringHistories(run: CatchUp): Promise<void> {
       Bun.deepEquals(parseTimelineHistory(text), backup.ancestors.slice(0, index));
     const archived = await fetchFile(run, name);
     if (archived !== null && !isPlaceholder(archived) && !isExpected(readFileSync(archived, "utf8")))
-      throw new Error(`the archive has timeline ${timeline} of another server`);
+      throw new Error(`the archive contains timeline ${timeline} from another server`);
     const asked = await askHistory(binDirectory, primary, timeline, signal);
     if (asked.ok && isExpected(asked.value)) writeDataFile(join(dataDirectory, "pg_wal", name), asked.value);
     // A server need not have the files of its earlier timelines.
     else if (timeline === backup.timeline)
       throw new Error(
-        `the primary does not give ${name}: ${asked.ok ? "it has another history" : asked.error}`,
+        `the primary cannot provide ${name}: ${asked.ok ? "its timeline history is different" : asked.error}`,
       );
   }
 }
@@ -157,7 +157,7 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
     if (standby === null || last === null) return at as Lsn;
     const taken = join(dataDirectory, "pg_wal", last);
     await until(run, standby, () => existsSync(taken));
-    if (!(await standby.stop("fast"))) throw new Error(`its replay failed: ${standby.problem}`);
+    if (!(await standby.stop("fast"))) throw new Error(`its WAL replay failed: ${standby.problem}`);
     return at as Lsn;
   } finally {
     await standby?.[Symbol.asyncDispose]();
@@ -171,7 +171,7 @@ async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean>
     const file = await fetchFile(run, segment.name);
     const why =
       file === null
-        ? "the archive does not give it"
+        ? "restore_command cannot fetch it"
         : whyNotSegment(file, segment, backup.systemIdentifier, null, formOf(control));
     if (file !== null && why === null) {
       requireOwnTimeline(run);
@@ -191,7 +191,7 @@ function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
   if (beganAt === undefined || backup.timelineMark === undefined) return;
   const mark = readTimelineMark(join(dataDirectory, UNCHECKED), backup.timeline, beganAt, formOf(control));
   if (mark !== null && mark !== backup.timelineMark)
-    throw new Error(`the archive has timeline ${backup.timeline} of another server`);
+    throw new Error(`the archive contains timeline ${backup.timeline} from another server`);
 }
 
 /** @returns the file. Null: the archive does not give it. */
@@ -229,7 +229,7 @@ async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal"
   const { hasReachedGoal, wantedWal, problem } = standby;
   const isClean = await (hasReachedGoal ? standby.ended : standby.stop("fast"));
   if (!hasReachedGoal) return { wantedWal, problem };
-  if (!isClean) throw new Error(`its replay failed: ${standby.problem}`);
+  if (!isClean) throw new Error(`its WAL replay failed: ${standby.problem}`);
   return null;
 }
 
@@ -251,8 +251,8 @@ async function until({ clock, signal }: CatchUp, standby: SealedStandby, isSo: (
   standby.expectProgress();
   while (!isSo()) {
     signal.throwIfAborted();
-    if (!standby.isRunning) throw new Error(`its replay failed: ${standby.problem}`);
-    if (standby.misses > MISSES_MAX) throw new Error(`its replay does not go on: ${standby.problem}`);
+    if (!standby.isRunning) throw new Error(`its WAL replay failed: ${standby.problem}`);
+    if (standby.misses > MISSES_MAX) throw new Error(`its WAL replay is stuck: ${standby.problem}`);
     await clock.sleep(POLL_MS);
   }
 }

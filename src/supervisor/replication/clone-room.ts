@@ -31,7 +31,7 @@ export async function whyNoRoomBeside(dataDirectory: string): Promise<string | n
   const lack = await firstLack(needs);
   if (lack === null) return null;
   const megabytes = (count: number) => `${Math.ceil(count / MEGABYTE)} MB`;
-  return `a second copy beside ${lack.place} takes some ${megabytes(lack.bytes)}, and ${megabytes(lack.freeBytes)} are free`;
+  return `a new clone next to ${lack.place} needs about ${megabytes(lack.bytes)}, but only ${megabytes(lack.freeBytes)} are free`;
 }
 
 /** Whether a server can be copied: nothing is removed for a clone that cannot even start. */

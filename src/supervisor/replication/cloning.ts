@@ -110,7 +110,7 @@ export class Cloning {
     const contents = data.contents();
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
-    task.begin("initdb", "making a new PostgreSQL");
+    task.begin("initdb", "running initdb");
     await task.run(null, async (program) => {
       const made = await runInitdb({
         binDirectory: installation.binDirectory,
@@ -141,7 +141,7 @@ export class Cloning {
     const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
     const workWal = walDirectory === null ? null : walWorkDirectory(walDirectory);
     // Until it is stopped, a running standby is reported as one.
-    if (!data.isRunning) task.begin("clone", "asking the source");
+    if (!data.isRunning) task.begin("clone", "connecting to the source server");
     const requireWanted = (): void => {
       if (signal.aborted) throw unavailable("the clone was cancelled");
     };
@@ -252,7 +252,7 @@ export class Cloning {
         throw new PrimaryAway("unavailable", asked.error);
       // `pg_basebackup` needs no database, and may get in.
       if (tries === 1)
-        throw new RequestRefused("program-failed", `the primary cannot be asked: ${asked.error}`);
+        throw new RequestRefused("program-failed", `the primary cannot be queried: ${asked.error}`);
       await clock.sleep(ASK_AGAIN_MS);
       return askAgain(tries - 1);
     };
@@ -282,8 +282,8 @@ export class Cloning {
     if (replace === null || data.contents().kind !== "ours") return false;
     const lack = await whyNoRoomBeside(this.#paths.dataDirectory);
     if (lack === null) return false;
-    const isKept = `${lack}; what stands there is kept, since`;
-    if (mayRemoveFirst !== true) throw unavailable(`${isKept} acknowledged commits may rest on it`);
+    const isKept = `${lack}; the old data is not deleted to make room, because`;
+    if (mayRemoveFirst !== true) throw unavailable(`${isKept} it may be needed for acknowledged commits`);
     if (this.#backupCopies.isRemoving)
       throw unavailable(`${isKept} the copy of a backup is still being removed`);
     if (!(await isReachable(source, clock)))
@@ -305,9 +305,9 @@ export class Cloning {
   /** The record is damaged, and the data directory may already contain the copy, of an unknown epoch. */
   #distrust(damage: string): void {
     removeDurably(this.#paths.clonePlacesFile);
-    const half = { kind: "foreign", detail: "half a clone" } as const;
+    const half = { kind: "foreign", detail: "an incomplete clone" } as const;
     if (existsSync(this.#paths.dataDirectory))
-      this.#parts.data.giveUpOn(`${damage}: a clone was being put in its place`, half);
+      this.#parts.data.giveUpOn(`${damage}: a clone was about to replace the data directory`, half);
     this.#job.save(null);
   }
 

@@ -23,7 +23,7 @@ const AGAIN_MS = 3_000;
 const PAUSE_PER_READING = 4;
 
 const WOULD_PROMOTE =
-  "a transaction with more than 64 savepoints is open where it is to stay, so PostgreSQL would admit no session there, and promote itself. Name a later moment with 'guacamole member replay NAME --until TIME'";
+  "a transaction with more than 64 savepoints is open at the target time, so PostgreSQL would refuse all connections and promote itself. Choose a later time with 'guacamole member replay NAME --until TIME'";
 
 interface Found {
   /** Null: PostgreSQL stops by the time. */
@@ -86,9 +86,9 @@ export class ReplayStops {
       return found;
     } catch (error) {
       if (error instanceof DeadlineExceeded)
-        throw unavailable("it still reads the WAL before the chosen moment, and starts after that");
+        throw unavailable("the WAL before the target time is still being read; PostgreSQL starts after that");
       this.end();
-      throw unavailable(`the WAL before the chosen moment cannot be read: ${messageOf(error)}`);
+      throw unavailable(`the WAL before the target time cannot be read: ${messageOf(error)}`);
     }
   }
 

@@ -53,6 +53,6 @@ export async function requireRoomForRewind(
     .filter(({ place }) => isPresent(place));
   const lack = await firstLack(needs);
   if (lack === null) return;
-  const sizes = `${Math.ceil(lack.bytes / MB)} MB on the disk of ${lack.place}, and ${Math.floor(lack.freeBytes / MB)} MB are free`;
+  const sizes = `${Math.ceil(lack.bytes / MB)} MB on the disk of ${lack.place}, but only ${Math.floor(lack.freeBytes / MB)} MB are free`;
   throw new RequestRefused("program-failed", `${NO_ROOM_FOR_REWIND}: it needs ${sizes}`);
 }

@@ -50,7 +50,7 @@ export class Rewinding {
 
   async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgram): Promise<void> {
     const { fencing, configuration, data, task, installation, log } = this.#parts;
-    task.begin("rewind", "keeping the WAL after the fork");
+    task.begin("rewind", "saving the diverged WAL");
     try {
       const control = await data.requireControl();
       await data.completeWal();

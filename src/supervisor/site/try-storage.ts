@@ -108,7 +108,7 @@ class Trial {
   async judged(place: ArchivePlace | BackupTool, work: () => Promise<void>): Promise<Verdict> {
     try {
       await this.inTime(place, work);
-      return { state: "ready", why: `${nameOf(place)} has taken a file` };
+      return { state: "ready", why: `${nameOf(place)} accepted a test file` };
     } catch (error) {
       return { state: "lacking", why: maskedText(messageOf(error)) };
     }
@@ -204,7 +204,7 @@ class Trial {
     }
     return {
       state: "untried",
-      why: "its archive_command or archive_library is one of your own, which only a primary can run",
+      why: "its archive_command or archive_library is a custom one, which only a primary can run",
     };
   }
 
@@ -259,7 +259,7 @@ class Trial {
         );
       if (system !== (this.#request.system ?? system))
         throw new Error(
-          `the stanza ${tool.stanza} in pgBackRest's repository ${key} is of another cluster, or of another major`,
+          `the stanza ${tool.stanza} in pgBackRest's repository ${key} belongs to another cluster, or to another major version`,
         );
     }
   }

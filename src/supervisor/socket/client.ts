@@ -97,7 +97,7 @@ export class SupervisorClient implements Askable {
     this.#writer.send(this.#socket, { id, request });
     try {
       const response = await withinOr(answer.promise, deadlineMs, this.#clock, () => {
-        throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs} ms`);
+        throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs / 1_000} s`);
       });
       if (!response.ok && response.message === unknownKindWords(request.kind))
         return { ...response, code: "unsupported" };

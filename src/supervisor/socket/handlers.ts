@@ -216,7 +216,7 @@ export const HANDLERS = {
   }),
   "change-stanza": async ({ paths, data, postmaster }, { tool, step, system }) => {
     if ((await data.requireControl()).systemIdentifier !== system)
-      throw unavailable("the data here is not the cluster's present data");
+      throw unavailable("the data directory on this host has a different system identifier than the cluster");
     await changeStanza(tool, step, paths.dataDirectory);
     // After three failures PostgreSQL's archiver sleeps for a minute.
     postmaster.reload();

@@ -23,11 +23,11 @@ export function unavailable(why: string): RequestRefused {
 
 /** PostgreSQL does not run. */
 export function notRunning(): RequestRefused {
-  return new RequestRefused("not-running", "PostgreSQL does not run");
+  return new RequestRefused("not-running", "PostgreSQL is not running");
 }
 
 /** @throws {RequestRefused} if a newer member process has spoken since. */
 export function refuseSuperseded(isCurrentMember: () => boolean): void {
   if (isCurrentMember()) return;
-  throw unavailable("the member that requested this has ended");
+  throw unavailable("the guacamole process that requested this has exited");
 }

@@ -86,7 +86,7 @@ test("a client that does not finish the handshake is disconnected", async () => 
   const socket = connectPlainly({ host, port: server.port });
   socket.on("error", () => undefined);
   await new Promise<void>((resolve) => socket.once("close", () => resolve()));
-  expect(server.refused).toEqual([wording("no-handshake-within-ms", "20")]);
+  expect(server.refused).toEqual([wording("no-handshake-within-ms", "0.02")]);
 });
 
 test("too many handshakes at a time are refused", async () => {
@@ -99,7 +99,7 @@ test("too many handshakes at a time are refused", async () => {
   await Promise.all(closed);
   expect(server.refused.toSorted()).toEqual([
     ...Array.from({ length: 2 }, () => wording("others-have-not-shown-certificate", "3")),
-    ...Array.from({ length: 3 }, () => wording("no-handshake-within-ms", "200")),
+    ...Array.from({ length: 3 }, () => wording("no-handshake-within-ms", "0.2")),
   ]);
 });
 

@@ -173,6 +173,6 @@ describe("a member's client", () => {
     const { client } = await connect(parseEnvelope, null, hasty);
     const missed = await ask(client, { kind: "pledge", epoch: 1 as Epoch }).catch((error: unknown) => error);
     expect(missed).not.toBeInstanceOf(RequestRefused);
-    expect(String(missed)).toContain(wording("did-not-answer-within-ms", "pledge", "10000"));
+    expect(String(missed)).toContain(wording("did-not-answer-within-ms", "pledge", "10"));
   });
 });

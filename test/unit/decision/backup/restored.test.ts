@@ -165,7 +165,7 @@ describe("data that somebody restored by hand", () => {
     const view = { ...unrestored(clusterState({ reign: next })), promises: own };
     expect(decideMember(view)).toMatchObject({
       reason: "recloning",
-      detail: wording("its-data-has-another-history", "1", "0", "2"),
+      detail: wording("its-data-has-another-history", "1"),
     });
   });
 
