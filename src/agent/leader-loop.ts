@@ -333,5 +333,5 @@ function longSilent(view: ClusterView): ReadonlySet<MemberId> {
 }
 
 function withoutTimes(detail: string | null): string | undefined {
-  return detail?.replaceAll(/\d+ ms\b/g, "");
+  return detail?.replaceAll(/[\d.]+ m?s\b/g, "");
 }

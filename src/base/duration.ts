@@ -51,3 +51,9 @@ export function formatDuration(durationMs: number): string {
   });
   return parts.join("") || "0s";
 }
+
+/** A duration in a sentence: `300 ms`, `6.5 s`. */
+export function renderDuration(durationMs: number): string {
+  const wholeMs = Math.round(durationMs);
+  return wholeMs < 1_000 ? `${wholeMs} ms` : `${Math.round(wholeMs / 100) / 10} s`;
+}

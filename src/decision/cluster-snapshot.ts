@@ -116,14 +116,14 @@ export function writability(snapshot: ClusterSnapshot): {
   if (state.following != null)
     return no(
       state.following.ending === null
-        ? `this site follows ${other ?? "a primary elsewhere"}, and serves reads`
-        : "this site is getting a primary",
+        ? `this standby cluster replicates from ${other ?? "a remote primary"}, and is read-only`
+        : "this site is being promoted",
     );
-  if (state.link?.own.offer != null) return no(`this site has stopped for ${other}`);
-  if (reign === null) return no("being initialized: no primary has been appointed yet");
+  if (state.link?.own.offer != null) return no(`this site has stopped for a site switchover to ${other}`);
+  if (reign === null) return no("being initialized: no primary has been chosen yet");
   const name = memberName(state, reign.primaryId);
   if (reign.fence !== null && isPausedForUpgrade(state))
-    return no(`${name} has stopped for a change of the major`);
+    return no(`${name} has stopped for a change of the major version`);
   if (reign.fence !== null) return no(`a failover is running: ${name} is being replaced`);
   const status = statusOf(snapshot, reign.primaryId);
   if (status === null) return no(`the primary ${name} has not reported yet`);
@@ -132,7 +132,7 @@ export function writability(snapshot: ClusterSnapshot): {
     if (standbys.length === 0 || standbys.length < reign.cohort.k)
       return no(`the primary ${name} cannot be reached`);
     const names = standbys.map((id) => memberName(state, id)).join(" and ");
-    const reason = `${name} takes writes: ${names} ${standbys.length > 1 ? "stream" : "streams"} from it. guacamole does not answer there`;
+    const reason = `${name} accepts writes: ${names} ${standbys.length > 1 ? "stream" : "streams"} from it. guacamole is not responding on that host`;
     return { isWritable: true, reason };
   }
   const postgres = servedAs(status.postgres);
@@ -143,7 +143,7 @@ export function writability(snapshot: ClusterSnapshot): {
     return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
   if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
   if (status.reason === "cut-off")
-    return no(`${name} hears neither a majority nor a standby, and is read-only`);
+    return no(`${name} can reach neither a Raft majority nor a standby, and is read-only`);
   if (stopsWrites(status.obstacles?.wraparound))
     return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
   const cohort = cohortInForce(state, reign, postgres);
@@ -152,13 +152,13 @@ export function writability(snapshot: ClusterSnapshot): {
   if (!isWritable(state, reign.primaryId, postgres)) {
     return no(
       streaming < k
-        ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streaming === 0 ? "none streams" : `only ${streaming} stream`} from ${name}`
+        ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streaming === 0 ? "none streams" : `only ${streaming} can stream`} from ${name}`
         : `${name} is primary, and waits for its standbys to receive its WAL`,
     );
   }
   const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < MUTE_MS);
   if (!isWritable(state, reign.primaryId, { ...postgres, standbys }))
-    return no(`commits wait: the standbys of ${name} are connected, and too few confirm its WAL`);
+    return no(`commits are blocked: the standbys of ${name} are connected, but too few acknowledge its WAL`);
   return {
     isWritable: true,
     reason: `${name} accepts writes, and ${streaming} synchronous ${streaming === 1 ? "standby streams" : "standbys stream"}`,
@@ -204,9 +204,9 @@ export function firstStep(snapshot: ClusterSnapshot): string {
   const { state, founding } = snapshot;
   if (state.following != null)
     return state.link == null
-      ? "Ask the source, which 'guacamole site show' names. 'guacamole site promote' gives this cluster a primary"
-      : "Ask the other site, which 'guacamole site show' names. 'guacamole site handover' moves the primary here";
-  if (state.initialization !== null) return "'guacamole status' shows how far the initialization is";
+      ? "Use the source's primary, which 'guacamole site show' names. 'guacamole site promote' promotes this standby cluster"
+      : "Use the primary site, which 'guacamole site show' names. 'guacamole site handover' moves the primary here";
+  if (state.initialization !== null) return "'guacamole status' shows the progress of the initialization";
   const occupied = state.members.flatMap(({ id, name }) => {
     const postgres = statusOf(snapshot, id)?.postgres;
     return postgres?.kind === "foreign" ? [{ name, ...postgres }] : [];

@@ -121,7 +121,7 @@ function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
       (reign?.primaryId !== memberId || reign.fence !== null),
   );
   if (open === undefined) return null;
-  const message = `${memberName(state, open.memberId)} was appointed, and replaced before it accepted writes`;
+  const message = `${memberName(state, open.memberId)} was chosen for promotion, but was replaced before it accepted writes`;
   return finish(open.id, "failed", message, "switchover-target-lost");
 }
 
@@ -298,7 +298,7 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
     propose({ kind: "abort-switchover", operationId: switchover.operationId, reason }, why);
   // The primary may never learn of the switchover.
   if (judgement.kind === "suspect" && judgement.reason === "primary-silent-but-streaming")
-    return giveUp(`${memberName(view.state, reign.primaryId)} is silent`, judgement.reason);
+    return giveUp(`${memberName(view.state, reign.primaryId)} is not responding`, judgement.reason);
   if (switchover.targetId === reign.primaryId) return hold("switchover-stopping");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isServing = primary?.kind === "primary";
@@ -423,7 +423,7 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
  */
 function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
   if (view.replaySeen?.hasEnded === true && reign.appointedAt !== null && withholdFailover(view) === null) {
-    const evidence = `the PostgreSQL of ${memberName(view.state, reign.primaryId)} has ended during its promotion`;
+    const evidence = `PostgreSQL on ${memberName(view.state, reign.primaryId)} stopped during its promotion`;
     return fence(view, reign, lost("postmaster-died", 0, [evidence]));
   }
   const movedAtMs = view.replaySeen?.sinceMs ?? view.reignSinceMs;
@@ -489,7 +489,10 @@ function decideOperation(
       const record = recordOf(state, state.reign.epoch);
       return record?.loss == null
         ? done(`${name} accepts writes`)
-        : done(`${name} accepts writes, but ${record.from} did not hand over: ${record.loss}`, "failed");
+        : done(
+            `${name} accepts writes, but ${record.from} did not complete the switchover: ${record.loss}`,
+            "failed",
+          );
     }
     case "promotion":
       return isServing
@@ -498,7 +501,7 @@ function decideOperation(
     // This site has the primary again, and has not heard that the other one accepted writes in between.
     case "handover":
       return state.switchover === null
-        ? done("the other site took over, and this one after it", "failed")
+        ? done("the other site took over, and has since been replaced by this site", "failed")
         : null;
     case "reinitialize": {
       // A failover never asks, and a primary's data counts as ready whether it was cloned or not.

@@ -142,7 +142,7 @@ function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
 }
 
 const PROMISES_LEFT_BEHIND =
-  "it is beside the old place of the data: stop guacamole and 'guacamole supervise' here, move it beside the data, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
+  "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move that directory beside it too, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
 
 /**
  * Comes before everything else: pledges for an ending epoch, and stops a PostgreSQL that runs as primary without
@@ -393,7 +393,7 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
     if (mustReplayDoubtedWal(view, reign, postgres)) return decideReplay(postgres);
     return postgres.walReceiver === null
       ? wait("pledged")
-      : wait("pledging", "the WAL receiver is ending", "urgent");
+      : wait("pledging", "the WAL receiver is stopping", "urgent");
   }
   if (isPrimaryLeftBehind(view, reign)) return wait("primary-left-behind");
   const waiting = awaitOperator(view, reign);

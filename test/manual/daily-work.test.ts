@@ -114,7 +114,8 @@ describeManual(import.meta.path, {}, (part) => {
     const chance = [
       /\bm[23]\b/,
       /(?<=^ {2}m1 ).*/,
-      regex`(?<=yes +)(?:appointed|${wording("as-good")}|${wordingLike("behind-by-bytes", /\d+/)})$`,
+      /[\d.]+ m?s\b/,
+      regex`(?<=yes +)(?:${wording("chosen-for-promotion")}|${wording("as-good")}|${wordingLike("behind-by-bytes", /\d+/)})$`,
     ];
     how.compare("history", shown, [...chance, /(?<= )[#.]+(?= )/]);
     await story.startLedger();
@@ -321,7 +322,7 @@ describeManual(import.meta.path, {}, (part) => {
       "on-quorum-loss": wording("continue-with-fewer-copies"),
       "stale-reads": wording("primary-that-is-cut-off"),
       "durability async": wording("more-than-behind", "16.0 MB"),
-      timing: wording("suspicion-ms", "6000"),
+      timing: wording("suspicion-ms", "6 s"),
       patience: wording("patience-silent-host-disk", "15"),
       calm: wording("for-after-one", "60 s"),
     };

@@ -41,7 +41,10 @@ export class ClientSender {
   }
 
   async #disconnect(pids: readonly number[]): Promise<void> {
-    const fields = { what: "clients", why: "their commits wait on a primary that is cut off" };
+    const fields = {
+      what: "clients",
+      why: "their commits are blocked, because this primary is isolated from the other members",
+    };
     try {
       await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
     } catch (error) {

@@ -1,5 +1,6 @@
 /** What would happen if members were lost, and the loss that a person could accept. */
 
+import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { wordForecast } from "../../cluster/failover/replay-forecast.ts";
@@ -20,6 +21,8 @@ import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeStranded } from "../replication/describe-consumers.ts";
 import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
+import { wayPastObstacles } from "../status/describe-obstacles.ts";
+import { describeWarnings } from "../status/warnings.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
 
@@ -36,9 +39,11 @@ export function describeExplanation(
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
   // Without a majority no setting can be changed, so nothing else ends the wait.
   const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
-  const wayOut = cause === null ? null : wayOutOf(cause, explained.offer !== null);
+  const usual = cause === null ? null : wayOutOf(cause, explained.offer !== null);
+  const isPresent = lostIds.length === 0;
+  const wayOut = isPresent && cause !== null ? wayPastObstacles(snapshot, cause, usual) : usual;
   const now = writability(snapshot);
-  const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
+  const isHeldNow = outcome === "held" && isPresent && reign?.fence === null && !now.isWritable;
   const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
   return {
     lost: lostIds.map(nameOf),
@@ -59,10 +64,11 @@ export function describeExplanation(
     writableAfterMs,
     replay: explained.replay.map(({ memberId, ...forecast }) => ({ member: nameOf(memberId), ...forecast })),
     loss,
-    lossOffer: lostIds.length === 0 ? describeOffer(snapshot, explained) : null,
+    lossOffer: isPresent ? describeOffer(snapshot, explained) : null,
     archive: explainArchive(snapshot),
     consumersLost: describeStranded(snapshot),
     leader: describeLeader(snapshot),
+    ...(isPresent ? { warnings: describeWarnings(snapshot, toInstant(snapshot.nowWallMs)) } : {}),
     ifLost:
       lostIds.length > 0
         ? []
@@ -110,13 +116,15 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
     case "no-primary":
       return snapshot.state.following == null
         ? "There is no primary yet."
-        : "This cluster follows a primary elsewhere, so it has no failover.";
+        : "This is a standby cluster: it replicates from a remote primary, and has no failover of its own.";
     case "goes-on":
       return `Writes continue${because}.`;
     case "commits-weaker":
       return "Writes continue with fewer copies of each commit.";
     case "commits-wait":
-      return reason === null ? `Not writable now: ${detail}.` : `The primary stays, and commits wait: ${why}`;
+      return reason === null
+        ? `Not writable now: ${detail}.`
+        : `Writes are blocked, and the primary is not replaced: ${why}`;
     case "held":
       return `No automatic failover: ${why}`;
     case "failover": {
@@ -125,14 +133,14 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
       const isDecided = snapshot.state.reign?.fence != null;
       const waited = isDecided
         ? ""
-        : ` That includes ${detectionMs} ms of silence; a crash is proof, and is not waited for.`;
+        : ` That includes ${renderDuration(detectionMs ?? 0)} to detect an unresponsive host; a crash is detected immediately.`;
       const replays = explained.replay
         .filter(({ ms }) => ms >= REPLAY_TOLD_MS)
         .map((each) => {
           const role = each.memberId === successorId ? "" : ", which must acknowledge commits,";
           return ` ${memberName(snapshot.state, each.memberId)}${role} ${wordForecast(each)}.`;
         });
-      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.${waited}${replays.join("")}`;
+      return `${name} takes over; writes stop for about ${renderDuration(writableAfterMs ?? 0)}; ${lost}.${waited}${replays.join("")}`;
     }
   }
 }

@@ -35,8 +35,8 @@ export function describePlacement(snapshot: ClusterSnapshot): Warning[] {
       text: `The primary ${primary.name} ${where}, and the preferred zone is ${zone}. ${whatNext(snapshot, placement)}`,
       hint:
         placement.returnAfterMs === undefined
-          ? "'guacamole switchover --preferred-zone' moves it there. With 'guacamole topology set --return-after 5m' it returns by itself."
-          : "'guacamole switchover --preferred-zone' moves it there now. 'guacamole topology set --return-after never' keeps it where it is.",
+          ? "'guacamole switchover --preferred-zone' moves the primary there. 'guacamole topology set --return-after 5m' turns on automatic failback."
+          : "'guacamole switchover --preferred-zone' moves the primary there now. 'guacamole topology set --return-after never' turns off automatic failback.",
     },
     ...describeCostlyReturn(snapshot, zone),
   ];
@@ -49,26 +49,26 @@ function describeCostlyReturn(snapshot: ClusterSnapshot, zone: string): Warning[
     {
       code: "return-would-lose",
       reporters: [],
-      text: `The primary does not return to zone ${zone} by itself. ${losses.join(" ")}`,
-      hint: "'guacamole switchover --preferred-zone' goes on anyway. Otherwise the price is looked up again each minute.",
+      text: `The automatic failback to zone ${zone} waits, because it could lose data. ${losses.join(" ")}`,
+      hint: "'guacamole switchover --preferred-zone' switches over anyway. Otherwise the impact is checked again each minute.",
     },
   ];
 }
 
 function whatNext(snapshot: ClusterSnapshot, { returnAfterMs }: PlacementSpec): string {
-  if (returnAfterMs === undefined) return "It does not return by itself.";
+  if (returnAfterMs === undefined) return "Automatic failback is off.";
   const { zoneReturn, operations, scheduledSwitchover } = snapshot.state;
   const last = operations.find(({ id }) => id === zoneReturn?.operationId);
   const isDue = zoneReturn !== undefined && scheduledSwitchover?.id === zoneReturn.operationId;
-  if (isDue || last?.status === "running") return "It is returning now.";
+  if (isDue || last?.status === "running") return "The failback is in progress.";
   const { why, untilMs } = leadingOf(snapshot)?.returnWaits ?? {};
   const when = untilMs === undefined ? "yet" : `before ${toInstant(untilMs)}`;
   const next =
     why === undefined
-      ? `It returns by itself once a member there has been healthy for ${formatDuration(returnAfterMs)}.`
-      : `It returns by itself, but not ${when}: ${why.replace(/\.$/, "")}.`;
+      ? `The primary fails back once a member there has been healthy for ${formatDuration(returnAfterMs)}.`
+      : `The primary fails back automatically, but not ${when}: ${why.replace(/\.$/, "")}.`;
   const failure = last?.status === "failed" ? last.log.at(-1) : undefined;
   return failure === undefined
     ? next
-    : `${next} The last return failed: ${lineText(failure).replace(/\.$/, "")}.`;
+    : `${next} The last failback failed: ${lineText(failure).replace(/\.$/, "")}.`;
 }

@@ -11,8 +11,8 @@ export function describeVanishedWal(snapshot: ClusterSnapshot): Warning[] {
       {
         code: "wal-vanished",
         member: name,
-        text: `Files have vanished from the pg_wal of ${name}, so its PostgreSQL may not start again until guacamole has repaired that.${failure}`,
-        hint: `Keep ${name} running. If this warning stays, its PostgreSQL's log says why no checkpoint succeeds: copy the data out with pg_dumpall.`,
+        text: `WAL files have disappeared from pg_wal on ${name}. Until guacamole has repaired that, PostgreSQL may be unable to start there after a crash or stop.${failure}`,
+        hint: `Keep ${name} running. If this warning stays, copy the data out with pg_dumpall; PostgreSQL's log shows why checkpoints fail.`,
       },
     ];
   });

@@ -4,6 +4,7 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { PriceSchema } from "../http/price-document.ts";
 import { closed, instant, orNull } from "../http/schema.ts";
+import { WarningSchema } from "../status/cluster-documents.ts";
 import { CohortSchema } from "./policy-documents.ts";
 
 export const FailoverSchema = t.Object(
@@ -153,6 +154,9 @@ export const ExplanationSchema = t.Object(
       t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" }),
     ),
     lossOffer: orNull(LossOfferSchema),
+    warnings: t.Optional(
+      t.Array(WarningSchema, { description: "As in GET /v1/cluster. Absent from a prediction" }),
+    ),
     archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),
     consumersLost: t.Array(t.Object({ member: t.String(), slots: t.Array(t.String()) }), {
       description:

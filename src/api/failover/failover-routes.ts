@@ -50,7 +50,7 @@ export function failoverRoutes() {
         if (record !== undefined) return describeFailover(state, record);
         throw notFound(
           "failover-unknown",
-          "No change of the primary has this number, or it is no longer stored.",
+          "No failover or switchover has this number, or it is no longer stored.",
           "'guacamole history list' shows the stored ones.",
         );
       },
@@ -120,7 +120,7 @@ function endEpoch(
     if (preferred !== null && preferred.id !== taken.memberId)
       throw conflict(
         "member-unsuitable",
-        "The accepted loss belongs to another member than the one that you named. Nothing was changed.",
+        "The token that accepts the loss is for a different member from the one that you named. Nothing was changed.",
         "Leave `to` out, or check 'guacamole explain' again.",
       );
     return { kind: "accept-loss", ...taken };
@@ -206,7 +206,7 @@ function stillRuns(name: string, streaming: readonly Member[]): ApiProblem {
   const names = streaming.map((member) => member.name).join(", ");
   return conflict(
     "primary-still-runs",
-    `PostgreSQL on ${name} still runs (${names} received WAL from it just now), and acknowledges commits alone. Its member would not learn of a failover, so there would be two primaries. Nothing was changed.`,
+    `PostgreSQL on ${name} still runs (${names} received WAL from it just now), and acknowledges commits alone. guacamole on that host would not learn of a failover, so there would be two primaries. Nothing was changed.`,
     `If its supervisor runs, it stops PostgreSQL within seconds, when the lease ends. Otherwise stop PostgreSQL on its host: start guacamole there, run 'pg_ctl -m immediate stop', or switch the host off. Then another member takes over automatically.`,
   );
 }

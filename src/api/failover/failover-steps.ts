@@ -1,4 +1,5 @@
 /** The steps of a failover with their durations, for the command line and the console. */
+import { renderDuration } from "../../base/duration.ts";
 import type { FailoverDocument } from "./failover-documents.ts";
 
 /** Without its beginning, only a lower bound of the pause is known. Members of older releases send no `pauseMs`. */
@@ -29,8 +30,8 @@ export function renderLost({ lost, to }: FailoverDocument): readonly string[] {
 /** The kinds of its known losses, a word each. */
 export function kindsOfLoss({ loss, lost }: FailoverDocument): readonly string[] {
   return [
-    ...(loss === null ? [] : ["possible"]),
-    ...(lost?.emptied.count ? ["unlogged"] : []),
+    ...(loss === null ? [] : ["maybe commits"]),
+    ...(lost?.emptied.count ? ["unlogged rows"] : []),
     ...(lost?.slots?.length ? ["slots"] : []),
   ];
 }
@@ -42,13 +43,13 @@ export function sinceFirstSign(failover: FailoverDocument, phase: string): numbe
 }
 
 const LABELS: Readonly<Record<string, string>> = {
-  detected: "detected",
+  detected: "failure detected",
   stopped: "old primary shut down",
-  revoked: "revoked, successor chosen",
-  appointed: "appointed",
-  promoted: "out of recovery",
+  revoked: "old primary fenced",
+  appointed: "new primary chosen",
+  promoted: "new primary promoted",
   writable: "commits acknowledged",
-  rejoined: "everybody streams",
+  rejoined: "all standbys streaming",
 };
 
 export interface Step {
@@ -78,13 +79,14 @@ export function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readon
 
 /** A short duration. */
 export function renderMs(durationMs: number | null): string {
-  if (durationMs === null) return "-";
-  return durationMs < 10_000 ? `${Math.round(durationMs)} ms` : `${(durationMs / 1_000).toFixed(1)} s`;
+  return durationMs === null ? "-" : renderDuration(durationMs);
 }
 
 /** What an automatic failover was decided on, as a sentence. Null: it was asked for, or an older release does not say. */
 export function renderBasis({ basis, detectionMs }: FailoverDocument): string | null {
   if (basis == null) return null;
-  const after = detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign`;
-  return basis === "proof" ? `Decided on proof from the host${after}.` : `Decided on silence${after}.`;
+  const after = detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;
+  return basis === "proof"
+    ? `The primary's host confirmed the failure${after}.`
+    : `The failure was detected by a timeout${after}.`;
 }

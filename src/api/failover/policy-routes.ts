@@ -1,4 +1,5 @@
 import { t } from "elysia";
+import { renderDuration } from "../../base/duration.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -184,7 +185,7 @@ function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null 
       ? "With too few standbys left, commits are acknowledged with fewer copies, and only a member that has such a copy can take over."
       : "",
     durability.staleReads === "refuse"
-      ? `A primary that is cut off from the majority stops, so it does not answer reads either.${shortLease(spec)}`
+      ? `A primary that cannot reach a Raft majority stops, so it does not answer reads either.${shortLease(spec)}`
       : "",
   ].filter((notice) => notice !== "");
   return notices.length === 0 ? null : notices.join(" ");
@@ -199,7 +200,7 @@ function shortLease(spec: ClusterSpec): string {
   );
   return leaseMs > borneMs
     ? ""
-    : ` The lease (${leaseMs} ms) stops the primary sooner than a silent host or disk (${borneMs} ms) would replace it: 'guacamole topology set --lease' makes it longer.`;
+    : ` The lease (${renderDuration(leaseMs)}) stops the primary before the timeout for an unresponsive host or disk (${renderDuration(borneMs)}) has passed: 'guacamole topology set --lease' makes it longer.`;
 }
 
 function describePauses({ pauses = [] }: ClusterState): PausesDocument {

@@ -52,7 +52,7 @@ export const switchoverRoutes = [
           "zone",
           "a scheduled switchover goes to a named member, or else to the preferred zone if it can",
         );
-      if (interrupt) throw contradiction("interrupt", "a scheduled switchover interrupts no transaction");
+      if (interrupt) throw contradiction("interrupt", "a scheduled switchover cannot interrupt transactions");
       return schedule(snapshot, id, { to, at });
     },
     show(call, id) {
@@ -216,6 +216,6 @@ export async function askHook(
   throw conflict(
     "hook-refused",
     `The hook before-switchover of ${memberName(snapshot.state, primaryId)} refuses the switchover: ${why}. Nothing was changed.`,
-    "Its program is named in guacamole.toml of that host, under [hooks].",
+    "The hook's program is set in guacamole.toml on that host, under [hooks].",
   );
 }

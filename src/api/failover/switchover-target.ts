@@ -62,7 +62,7 @@ export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: stri
     `${why}, so it cannot take over now.`,
     id === primaryId || kind === "witness"
       ? "'guacamole status' shows the roles."
-      : "'guacamole status' shows what it waits for. A standby that streams becomes synchronous by itself.",
+      : "'guacamole status' shows its state. A standby that is streaming becomes synchronous automatically.",
   );
 }
 

@@ -9,9 +9,9 @@ import { ApiProblem } from "./problem.ts";
 /** The name of each protection, and the consequence of its end. */
 export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {
   archive: ["the archiving of WAL", "later commits cannot be restored from a backup"],
-  "restore-command": ["the fetching of WAL (restore_command)", "no backup can be restored or rehearsed"],
+  "restore-command": ["the fetching of WAL (restore_command)", "no backup can be restored or tested"],
   "backup-schedule": ["the schedule of backups", "backups are made only on request"],
-  "rehearsal-schedule": ["the schedule of rehearsals", "backups are tested only on request"],
+  "rehearsal-schedule": ["the schedule of restore tests", "backups are tested only on request"],
   retention: ["the retention", "old backups and WAL are no longer removed, and fill their storage"],
   "backup-keys": [
     "the saving of the cluster state (backups.publicKeys)",

@@ -42,7 +42,7 @@ export async function announcePublications(
   ];
   const more = sentences.length - SENTENCES_MAX;
   return more > 0
-    ? [...sentences.slice(0, SENTENCES_MAX), `The like holds for ${more} more databases or publications.`]
+    ? [...sentences.slice(0, SENTENCES_MAX), `The same applies to ${more} more databases or publications.`]
     : sentences;
 }
 
@@ -114,5 +114,5 @@ function whatLacks(database: string, { publication, rows, columns, operations }:
     ...gain("more columns of", columns),
     ...gain("also", operations),
   ];
-  return `The publication ${publication} in ${database} will send ${gains.join("; ")}. That counts for later changes only: its subscribers do NOT get what it has left out so far. For a new copy there: drop the subscription, empty its tables, and set it again.`;
+  return `The publication ${publication} in ${database} will send ${gains.join("; ")}. That applies only to later changes: its subscribers do NOT get the existing data that it left out. To copy that, drop the subscription, truncate its tables, and create it again.`;
 }

@@ -65,14 +65,16 @@ export async function announcePutOut(
   if (!judged.ok)
     return [
       ...ofHosts,
-      `It is not known whether this puts a role out of the poolers, because ${judged.error}.`,
+      `It is not known whether this locks a role out of the poolers, because ${judged.error}.`,
     ];
   const found = putOut([state, after], pools, judged.value);
   const silent = hosts.filter((_host, at) => reports[at] === null).map(({ name }) => name);
   return [
     ...ofHosts,
     ...found.slice(0, ROLES_NAMED_MAX).map(sentenceOf),
-    ...(found.length > ROLES_NAMED_MAX ? [`It puts out ${found.length - ROLES_NAMED_MAX} more roles.`] : []),
+    ...(found.length > ROLES_NAMED_MAX
+      ? [`This also locks out ${found.length - ROLES_NAMED_MAX} more roles.`]
+      : []),
     ...(found.length > 0 && silent.length > 0
       ? [`The clients of ${silent.join(", ")} could not be counted.`]
       : []),
@@ -99,7 +101,7 @@ function describeRefusedHosts(before: ClusterState, after: ClusterState): readon
     .filter((name) => !known.includes(name));
   if (names.length === 0) return [];
   return [
-    `These rules do not admit the host of the pooler of ${names.join(", ")}, so its clients get errors, also connected ones. Add a rule for that host: 'guacamole hba show' has the command afterwards.`,
+    `These pg_hba.conf rules reject connections from the pooler on ${names.join(", ")}, so its clients get errors, even those already connected. Add a rule for that host: after this change, 'guacamole hba show' prints the command.`,
   ];
 }
 
@@ -107,14 +109,14 @@ function sentenceOf({ role, clients, why, databases }: PutOut): string {
   const count = `${clients} connected client${clients === 1 ? "" : "s"}`;
   if (why === PASSWORD_CHANGED)
     return `This changes the password of ${role}, which has ${count} on the poolers. They are disconnected between two transactions, and need the new password. 'guacamole role rotate ${shellWord(role)}' keeps the old one valid meanwhile.`;
-  const putsOut = `This puts ${role} out of the poolers (${count})`;
+  const putsOut = `This locks ${role} out of the poolers (${count})`;
   const staying = "Connected clients stay, and new logins are refused.";
   const cut = "They are disconnected, also in a transaction.";
   if (why === "connect")
-    return `${putsOut}, because then it has no CONNECT for ${databases.slice(0, 3).join(", ")}. ${cut} If it is to connect, grant it that in the same command.`;
+    return `${putsOut}, because then it has no CONNECT for ${databases.slice(0, 3).join(", ")}. ${cut} To keep its access, grant it CONNECT in the same command.`;
   if (why === "rules")
-    return `${putsOut}, because no rule that a pooler can enforce admits it to ${databases.slice(0, 3).join(", ")} then. ${staying} If it is to connect, give it a rule with 'guacamole hba add'.`;
+    return `${putsOut}, because no rule that a pooler can enforce admits it to ${databases.slice(0, 3).join(", ")} then. ${staying} To keep its access, give it a rule with 'guacamole hba add'.`;
   const { because, wayOut, keepsClients } = groundOf(why);
   const effect = keepsClients === true ? staying : cut;
-  return `${putsOut}, because then ${because}. ${effect} If it is to connect, ${wayOut(shellWord(role))}.`;
+  return `${putsOut}, because then ${because}. ${effect} To keep its access, ${wayOut(shellWord(role))}.`;
 }

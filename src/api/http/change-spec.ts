@@ -136,7 +136,7 @@ function requireOneCommand(change: Change): void {
     status: 413,
     code: "change-too-large",
     detail: `The change has ${(bytes / 1024 / 1024).toFixed(1)} MiB, and the limit is 1 MiB. Nothing was changed.`,
-    hint: "Make it in steps: first with some of the roles, then with more. Of a file only the differences count.",
+    hint: "Make it in steps: first with some of the roles, then with more. When you apply a file, only its differences from the current spec count.",
   });
 }
 

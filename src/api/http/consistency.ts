@@ -33,7 +33,7 @@ export async function readSnapshotWith(
         status: 503,
         code: "no-leader",
         detail: `No member can confirm the current state (${reached.reason}).`,
-        hint: "A majority of the voters must be up and reach each other. Without ?consistency=linearizable the answer is what this member knows.",
+        hint: "A majority of the Raft voters must be up and reach each other. Without ?consistency=linearizable the answer is what this member knows.",
         headers: { "retry-after": "1" },
       });
     }

@@ -4,10 +4,10 @@ import { authorityText, codeText, lookUp, targetText } from "./words.ts";
 
 const HOST_WORK = {
   backup: "makes a backup",
-  restore: "recovers a backup",
+  restore: "restores a backup",
   "restore-adopt": "is to become primary with restored data",
-  "restore-forget": "removes what a restore has kept",
-  rehearsal: "restores a backup for a test",
+  "restore-forget": "removes the data that a restore has kept",
+  rehearsal: "runs a restore test",
 } as const;
 
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {
@@ -15,37 +15,37 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "take-over.begun": ({ member }) => `taking over the PostgreSQL on ${member}`,
   "reinitialize.begun": ({ member }) => `rebuilding ${member}`,
   "reinitialize.superseded": ({ by }) =>
-    `${by} has asked for a copy of the primary instead, in a new operation`,
-  "switchover.begun": ({ from, to }) => `handing over from ${from} to ${to}`,
+    `${by} has requested a clone of the primary instead, in a new operation`,
+  "switchover.begun": ({ from, to }) => `switching over from ${from} to ${to}`,
   "switchover.due": ({ from, to }) => `the scheduled switchover from ${from} to ${targetText(to)} is due`,
   "switchover.not-done": ({ reason }) => `the switchover was not done: ${reason}`,
-  "switchover.appointed": ({ member }) => `${member} is appointed primary`,
+  "switchover.appointed": ({ member }) => `${member} is chosen for promotion`,
   "switchover.other-appointed": ({ member }) =>
-    `${member} is appointed primary instead: the target was behind, or had not pledged in time`,
-  "follow.begun": ({ member, source }) => `${member} copies ${source}, and any other members copy ${member}`,
+    `${member} is chosen for promotion instead: the target was behind, or did not confirm in time that it had stopped replicating`,
+  "follow.begun": ({ member, source }) => `${member} clones ${source}, and any other members clone ${member}`,
   "promotion.begun": ({ loss }) =>
-    `this site gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
+    `this site is being promoted${loss === null ? "" : `. Accepted loss: ${loss}`}`,
   "upgrade.checking": ({ from, to }) => `every host checks the upgrade from PostgreSQL ${from} to ${to}`,
   "upgrade.rehearsing": () => "the checks have passed; a copy is made and upgraded",
   "upgrade.stopping": ({ member }) => `the checks have passed; ${member} stops`,
   "upgrade.upgrading": ({ member }) => `pg_upgrade runs on ${member}`,
   "upgrade.relinking": ({ tookMs }) =>
-    `pg_upgrade took ${(tookMs / 1_000).toFixed(1)} s; the standbys link their files`,
-  "upgrade.committed": ({ to }) => `the data of PostgreSQL ${to} is the cluster's from here on`,
+    `pg_upgrade took ${(tookMs / 1_000).toFixed(1)} s; the standbys hard-link their files`,
+  "upgrade.committed": ({ to }) => `the cluster uses the upgraded data of PostgreSQL ${to} from now on`,
   "upgrade.serving": ({ to, member, pauseMs }) =>
-    `PostgreSQL ${to} accepts writes on ${member}${pauseMs === null ? "" : `, after a pause of ${(pauseMs / 1_000).toFixed(1)} s`}`,
-  "upgrade.undoing": ({ from, why }) => `going on with PostgreSQL ${from}: ${why}`,
+    `PostgreSQL ${to} accepts writes on ${member}${pauseMs === null ? "" : `, after a downtime of ${(pauseMs / 1_000).toFixed(1)} s`}`,
+  "upgrade.undoing": ({ from, why }) => `returning to PostgreSQL ${from}: ${why}`,
   "rollback.begun": ({ from, member }) =>
-    `PostgreSQL ${from} stops, for ${member} to take over with the data from before`,
-  "handover.begun": ({ from, site }) => `${from} stops, for ${site} to take over`,
-  "handover.ceded": ({ site }) =>
-    `the primary has stopped; no member is appointed until ${site} has answered`,
-  "handover.taken": ({ site }) => `${site} has the last record, and takes over; this site follows it`,
+    `PostgreSQL ${from} stops, so that ${member} can take over with the data from before the upgrade`,
+  "handover.begun": ({ from, site }) => `${from} stops for the site switchover to ${site}`,
+  "handover.ceded": ({ site }) => `the primary has stopped; no member is promoted until ${site} has answered`,
+  "handover.taken": ({ site }) =>
+    `${site} has received all WAL, and takes over; this site becomes its standby cluster`,
   "handover.refused": ({ site }) =>
-    `${site} did not get the last record in time, and has refused for good; this site goes on`,
+    `${site} did not receive all WAL in time, and has refused to take over; this site stays the primary site`,
   "handover.not-offered": ({ member }) =>
-    `the primary did not stop cleanly, so this site goes on, with ${member} as primary`,
-  "site.gave-way": ({ site }) => `${site} was promoted, so this site follows it`,
+    `the primary did not stop cleanly, so this site stays the primary site, with ${member} as primary`,
+  "site.gave-way": ({ site }) => `${site} was promoted, so this site is demoted to its standby cluster`,
   "member.removing": ({ member }) =>
     `${member} is being removed: commits stop waiting for it first, then it leaves the Raft group`,
   "member.removed": ({ member }) => `${member} is removed`,
@@ -53,14 +53,14 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
     `${member} stays: it had to become primary, because no other member had every acknowledged commit`,
   "member.stopping": ({ member }) => `PostgreSQL on ${member} is to be stopped, once no commit relies on it`,
   "member.starting": ({ member }) => `PostgreSQL on ${member} is being started`,
-  "member.otherwise": ({ by }) => `${by} has asked for the opposite`,
+  "member.otherwise": ({ by }) => `${by} has reversed this stop or start with a later request`,
   "host-operation.begun": ({ member, kind, detail }) =>
     `${member} ${HOST_WORK[kind]}${detail === "" ? "" : `: ${detail}`}`,
   "host-operation.cancelled": ({ member, by }) => `${by} cancelled it; ${member} is to stop the work`,
   "restart.planned": ({ members }) => `PostgreSQL is to be restarted on ${members}`,
   "restart.member": ({ member, method }) =>
-    `PostgreSQL of ${member} is being restarted${method === "in-place" ? " in place" : ""}`,
-  "restart.paused": ({ by }) => `${by} paused the restart: it begins with no further member`,
+    `PostgreSQL on ${member} is being restarted${method === "in-place" ? " in place" : ""}`,
+  "restart.paused": ({ by }) => `${by} paused the restart: no further member is restarted`,
   "restart.resumed": ({ by }) => `${by} resumed the restart`,
   "restart.cancelled": ({ by, waitsFor }) =>
     `${by} cancelled the restart${waitsFor === null ? "" : `; ${waitsFor}, which is being restarted, comes back first`}`,
@@ -83,8 +83,10 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
     isAbandoned
       ? "the primary was another member, or was being replaced: nothing is promoted until an operator chooses"
       : `${member} is the only member`,
-  "operation.left-behind": () => "the cluster was recovered from one member, without this operation",
-  "operation.listed-again": () => "it still runs; an earlier release has dropped the beginning of its log",
+  "operation.left-behind": () =>
+    "this operation was abandoned when the cluster was recovered from one member",
+  "operation.listed-again": () =>
+    "this operation is still running; an earlier release has dropped the beginning of its log",
 };
 
 function endedTokens(count: number): string {

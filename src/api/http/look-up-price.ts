@@ -34,7 +34,11 @@ export function lookUpFacts(
 
 function priceBy(snapshot: ClusterSnapshot, asked: AskedChange, facts: PriceFacts): PriceDocument {
   const view = viewOf(snapshot);
-  return describePrice(priceOf(view, plannedBy(view, asked, facts), facts));
+  const price = describePrice(priceOf(view, plannedBy(view, asked, facts), facts));
+  const primary = price.sessions.find(({ isPrimary }) => isPrimary)?.member;
+  if (price.kind !== "switchover" || asked.change === "switchover" || primary === undefined) return price;
+  const moves = `${primary} is the primary, so a switchover makes another member primary before it stops.`;
+  return { ...price, sentences: [moves, ...price.sentences] };
 }
 
 /** By a new look. */
@@ -78,15 +82,15 @@ export async function announceUnattended(
   const tell = async (subject: string, change: AskedChange["change"], verb: string) => {
     const price = await lookUpPrice(ports, after, { change });
     const atLoss = mayOlderLead(viewOf(after))
-      ? "While a member runs release 0.4.0 or older, it may go on at that price."
-      : `It ${verb} for as long as it would lose rows or slots.`;
+      ? "While a member runs release 0.4.0 or older, it may run despite that loss."
+      : `It ${verb} for as long as it would lose unlogged rows or replication slots.`;
     const words = [...price.sentences, ...(price.isLoss ? [atLoss] : [])];
-    sentences.push(`${subject}, at today's price: ${words.join(" ")}`);
+    sentences.push(`${subject} would currently have this impact: ${words.join(" ")}`);
   };
   if (state.spec.maintenance?.restartPending === true && before.spec.maintenance?.restartPending !== true)
-    await tell("A restart in the window", "restart", "fails");
+    await tell("A restart in the maintenance window", "restart", "fails");
   if (![null, returnOf(before)].includes(returnOf(state)))
-    await tell("A return to the preferred zone", "switchover", "waits");
+    await tell("A failback to the preferred zone", "switchover", "waits");
   return sentences;
 }
 

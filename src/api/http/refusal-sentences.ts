@@ -21,7 +21,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "name-taken": {
     message: "Another member has this name.",
-    hint: "Choose another `name` in guacamole.toml; a name is unique in the cluster.",
+    hint: "If this host replaces that member, run 'guacamole member replace NAME' on a running member, and join with its token. Otherwise choose another `name` in guacamole.toml.",
   },
   "join-token-unknown": {
     message: "This join token is unknown.",
@@ -49,7 +49,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "member-unsuitable": {
     message:
-      "This is impossible on this member: it is the primary, has no PostgreSQL, or is no synchronous standby.",
+      "This member cannot do that: it is the primary, has no PostgreSQL, or is not a synchronous standby.",
     hint: "See 'guacamole status' for the roles.",
   },
   "stale-epoch": {
@@ -98,10 +98,10 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "not-steerable": {
     message: "This operation cannot be paused or cancelled.",
-    hint: "A rolling restart and the replacement of the CA can ('guacamole certificates'), and a switchover can be cancelled until its primary shuts down. A new clone, a backup, a rehearsal and the recovery of a restore can be cancelled. Others end by themselves when they make no progress.",
+    hint: "A rolling restart and the replacement of the CA ('guacamole certificates') can be paused or cancelled. A clone, a backup, a restore test and a restore that is still recovering can be cancelled, as can a switchover until its primary shuts down. Other operations time out when they make no progress.",
   },
   "operation-running": {
-    message: "Another operation is in the way.",
+    message: "Another operation is running that conflicts with this one.",
     hint: "See 'guacamole operation list'.",
   },
   "feature-level-low": {
@@ -145,7 +145,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     hint: "If it does not run, 'guacamole status' says what it waits for.",
   },
   "stop-would-block": {
-    message: "Too few members would be left running: commits would wait. Nothing was stopped.",
+    message: "Too few members would be left running, so commits would be blocked. Nothing was stopped.",
     hint: "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
   },
   "name-bound": {
@@ -165,15 +165,16 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     hint: "Choose another name, or revoke that one with 'guacamole token revoke NAME'.",
   },
   following: {
-    message: "This cluster follows a primary elsewhere, and has none of its own.",
+    message: "This is a standby cluster: it replicates from a remote primary, and has none of its own.",
     hint: "Run the command on the site that accepts writes. 'guacamole status' names it.",
   },
   "not-following": {
-    message: "This cluster does not follow a primary elsewhere.",
+    message: "This is not a standby cluster.",
     hint: "'guacamole status' shows its own primary.",
   },
   "site-linked": {
-    message: "That does not fit the link of this cluster to another site. A cluster has one link at most.",
+    message:
+      "This request conflicts with this cluster's link to another site. A cluster has one link at most.",
     hint: "'guacamole status' shows the link.",
   },
   "link-unknown": {
@@ -182,34 +183,34 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "site-mirrored": {
     message:
-      "Declared roles and databases and the rules for connections come from the site that accepts writes, and this one follows or hands over.",
+      "Managed roles, databases and pg_hba.conf rules are copied from the primary site, and this site is a standby cluster or in a site switchover.",
     hint: "Change them there: this site copies them within seconds. 'guacamole site show' names it.",
   },
   drill: {
     message:
-      "This cluster is a drill, so it does not archive, back up, subscribe, link to a site or replace another cluster. Nothing was changed.",
-    hint: "A drill stays one. For a real cluster, empty these hosts, and run 'guacamole recover from-backup' without --drill.",
+      "This cluster was recovered with --drill, so it does not archive, back up, subscribe, link to a site or replace another cluster. Nothing was changed.",
+    hint: "A drill cannot become a real cluster. For a real cluster, empty these hosts, and run 'guacamole recover from-backup' without --drill.",
   },
   "password-unshared": {
     message:
-      "This cluster has your own certificates for PostgreSQL, and follows a site while one of the two has not finished its upgrade from release 0.4.0. A removal or a new CA would change the members' password, which the other site does not set. Nothing was changed.",
-    hint: "Upgrade both sites, and run 'guacamole upgrade finish' on each. Or have the other one hand over to this one first.",
+      "This standby cluster uses your own certificates for PostgreSQL, and it or the primary site has not finished its upgrade from release 0.4.0. A removal or a new CA would change the members' password, which the other site does not set. Nothing was changed.",
+    hint: "Upgrade both sites, and run 'guacamole upgrade finish' on each. Or first make this site the primary site with 'guacamole site handover'.",
   },
   "site-ceded": {
-    message: "This site has stopped for the other one, which may have taken over.",
-    hint: "'guacamole status' says what it waits for, and the way out.",
+    message: "This site has stopped for a site switchover, and the other site may have taken over.",
+    hint: "'guacamole status' shows what it is waiting for, and what to do.",
   },
   "way-back-open": {
     message:
-      "A standby is kept stopped, or the linked site keeps its data, as the way back from a major upgrade.",
-    hint: "'guacamole postgres finish' on the site that accepts writes ends that.",
+      "The rollback window of a major upgrade is still open: a stopped standby or the linked site keeps the old data.",
+    hint: "'guacamole postgres finish' on the primary site ends the rollback window.",
   },
   "no-way-back": {
     message: "No standby is kept with the data from before a major upgrade.",
-    hint: "'guacamole postgres show' shows each member's major. Backups of the old major are still there.",
+    hint: "'guacamole postgres show' shows each member's major version. Backups of the old version are still there.",
   },
   "too-many-sign-outs": {
-    message: "No more sign-outs from the console can be stored, so the session goes on.",
+    message: "No more sign-outs from the console can be stored, so the session stays valid.",
     hint: "Revoke the token behind it, or run 'guacamole console --sign-out-all'.",
   },
   "too-many-tokens": {
@@ -238,7 +239,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "break-glass-same-asker": {
     message:
-      "This token cannot approve it. The token that made the request cannot, nor one created by it or since; and no token approves twice. Logins of an identity provider cannot if the providers were changed since.",
+      "This token cannot approve the request. An approval cannot come from the token that made the request, from one created by that token or after the request, or twice from one token. It cannot come from a single sign-on login if the identity providers were changed after the request.",
     hint: "Somebody else must approve it, with an admin token of their own.",
   },
   "noted-already": {
@@ -254,7 +255,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     hint: "Wait until some expire ('guacamole role certificate list'), and issue shorter ones with --for.",
   },
   "break-glass-too-long": {
-    message: "The policy does not allow so long a time.",
+    message: "The break-glass policy does not allow access for this long.",
     hint: "'guacamole break-glass policy' shows the maximum, extensions included.",
   },
   "command-failed": {
@@ -273,7 +274,7 @@ export function refusalText({ code, message, hint, holder }: RefusedOutcome): Sa
 
 function heldText(holder: Holder): Said {
   const { id, kind, member } = holder;
-  const wayOut = (OPERATIONS[kind].wayOut ?? "It ends by itself.")
+  const wayOut = (OPERATIONS[kind].wayOut ?? "It ends automatically.")
     .replace("MEMBER", member)
     .replace(/\bID\b/, id);
   return {

@@ -13,8 +13,8 @@ export function requireMatch(state: ClusterState, ifMatch: string | null): void 
   throw new ApiProblem({
     status: 412,
     code: "stale-generation",
-    detail: `The settings have generation ${state.generation}; the request was made for ${ifMatch}. Nothing was changed.`,
-    hint: "Read them again, and repeat your change.",
+    detail: `The spec is at version ${state.generation}, but the request was made for version ${ifMatch}. Nothing was changed.`,
+    hint: "Read the spec again, and repeat your change.",
   });
 }
 

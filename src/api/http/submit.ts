@@ -174,7 +174,7 @@ export async function noteRequest(
   if (!isUnderstoodByAll(consensus.state, change)) return "the cluster's feature level is too low";
   const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by, change, asked };
   const result = await consensus.propose(command, NOTE_DEADLINE_MS);
-  if (result.kind !== "applied") return "no majority has confirmed it in time";
+  if (result.kind !== "applied") return "no Raft majority has confirmed it in time";
   return result.outcome.ok ? null : `the cluster has refused it with ${result.outcome.code}`;
 }
 

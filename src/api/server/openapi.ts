@@ -28,7 +28,7 @@ const KEY = { "idempotency-key": optionalText("Repeating a request with the same
 const OF_SPEC = {
   "if-match": optionalText("The ETag of the version that you want to change"),
   [KEEP_PROTECTIONS]: optionalText(
-    "`true`: refuse a change that ends archiving, or another protection of the data, or that puts a role out of the poolers",
+    "`true`: refuse a change that ends archiving, or another protection of the data, or that locks a role out of the poolers",
   ),
 };
 

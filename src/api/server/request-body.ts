@@ -55,7 +55,7 @@ async function readJsonBody(request: Request, { takes, limits }: TakenBody): Pro
     throw new ApiProblem({
       status: 415,
       code: "not-json",
-      detail: "The body must be JSON and say so.",
+      detail: "The request's Content-Type is not JSON.",
       hint: "Send 'Content-Type: application/json'.",
     });
   }

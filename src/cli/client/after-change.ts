@@ -13,7 +13,7 @@ export function afterChange(error: CliError): CliError {
   if (exitCode === undefined) return error;
   const { message, hint, others } = error;
   const problem = error.problem === null ? null : { ...error.problem, isPartlyDone: true as const };
-  const text = `An earlier step was carried out, and stays. Of the next step: ${message}`;
+  const text = `An earlier step was carried out, and stays in effect. The next step reported: ${message}`;
   return new CliError(exitCode, text, hint, problem, others);
 }
 

@@ -49,7 +49,7 @@ export function askOfEnds(
 export async function askIfMeant(ports: CliPorts, words: string): Promise<boolean> {
   // A pipe has the spec, or the rest of a script, and no answer.
   if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, words).then(() => false);
-  const typed = await ports.readLine(`${words}\nIs that meant? [y/N] `);
+  const typed = await ports.readLine(`${words}\nContinue? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return true;
   throw new CliError(EXIT.refused, "Nothing was changed.");
 }

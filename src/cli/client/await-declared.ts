@@ -34,12 +34,12 @@ export async function awaitDeclared<T extends DeclaredDocument>(
   if (found.state === "impossible")
     throw new CliError(
       EXIT.failed,
-      `The declaration is saved, but PostgreSQL cannot apply it: ${found.reason}`,
-      "The primary tries again until it works, or until you change the declaration.",
+      `The change is saved in the spec, but PostgreSQL cannot apply it: ${found.reason}`,
+      "The primary tries again until it works, or until you change the spec.",
     );
   throw new CliError(
     EXIT.unknown,
-    `The declaration is saved, but the primary has not confirmed it yet (${found.reason ?? found.state}).`,
+    `The change is saved in the spec, but the primary has not confirmed it yet (${found.reason ?? found.state}).`,
     `'guacamole ${noun} list' shows its state.`,
   );
 }

@@ -238,7 +238,7 @@ function explainFailure({ kind, cause }: HttpFailure): string {
 }
 
 function reachHint({ targets }: Connection): string {
-  if (targets[0]?.kind === "https") return "Is the address right, and does the member run?";
+  if (targets[0]?.kind === "https") return "Check the address, and that guacamole is running there.";
   return "Does guacamole run on this host? Only root and the user that runs guacamole can open its socket: use sudo. From elsewhere, use --endpoint HOST:PORT with --token. For another socket, use --socket PATH or --config FILE.";
 }
 

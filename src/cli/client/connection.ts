@@ -130,7 +130,7 @@ async function clientCertificate(
 ): Promise<{ readonly cert: string; readonly key: string } | null> {
   if (certificateFile === undefined && keyFile === undefined) return null;
   if (certificateFile === undefined || keyFile === undefined)
-    throw new CliError(EXIT.usage, "--client-cert and --client-key need each other");
+    throw new CliError(EXIT.usage, "--client-cert and --client-key must be given together");
   return {
     cert: await readCertificates(certificateFile),
     key: await readText(keyFile),

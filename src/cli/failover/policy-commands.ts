@@ -114,18 +114,18 @@ function setOptions() {
     )
     .option(
       "--disk-stall <duration>",
-      "fail over once a stalled or full disk has kept PostgreSQL from working for this long (default: the patience)",
+      "fail over once a stalled or full disk has kept PostgreSQL from working for this long (default: the heartbeat timeout)",
       milliseconds,
     )
     .addOption(
       new Option(
         "--timing <profile>",
-        "a fixed timing profile instead of the patience: with lan, a pause of 1 s causes a failover",
+        "a fixed timing profile instead of --patience: with lan, a pause of 1 s causes a failover",
       ).choices(["lan-fast", "lan", "wan"] as const),
     )
     .option(
       "--lease <duration>",
-      "async: how long a primary runs without contact to the Raft leader before it is fenced; at least twice the suspicion time in 'guacamole topology show'",
+      "async: how long a primary runs without contact to the Raft leader before it is fenced; at least twice the heartbeat timeout in 'guacamole topology show'",
       milliseconds,
     )
     .option(
@@ -200,7 +200,7 @@ async function untilCommitsWait(ports: CliPorts, client: Client): Promise<Topolo
   throw new CliError(
     EXIT.unknown,
     `The change is committed, but commits still wait for ${cohort?.k} of the standbys, not for ${copiesOf(seen)}.`,
-    "It comes into force by itself. 'guacamole status' shows what the cluster waits for.",
+    "The change takes effect automatically. 'guacamole status' shows what the cluster is waiting for.",
   );
 }
 
@@ -299,7 +299,7 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
 
 async function confirmLoss(ports: CliPorts): Promise<void> {
   const { terminal } = ports;
-  const why = "with async durability a failover may lose acknowledged commits";
+  const why = "with asynchronous replication a failover may lose acknowledged commits";
   if (!terminal.isInteractive)
     throw new CliError(EXIT.usage, `${why}; nothing was changed`, "Add --yes if you want that.");
   const answer = await ports.readLine(`Careful: ${why}.\nType 'async' to continue: `);
@@ -316,7 +316,7 @@ function renderTopology(topology: TopologyDocument): string {
           durability.onQuorumLoss === "block"
             ? "with too few standbys they wait"
             : "with too few standbys they continue with fewer copies",
-          ...(durability.staleReads === "refuse" ? ["a primary that is cut off stops"] : []),
+          ...(durability.staleReads === "refuse" ? ["an isolated primary stops"] : []),
           ...(durability.acrossZones === true ? ["standbys in other zones first"] : []),
         ].join("; ");
   const isRestarted =
@@ -327,19 +327,19 @@ function renderTopology(topology: TopologyDocument): string {
   const lines = [
     `commits    ${commits}`,
     `on crash   ${onCrash} (${failover.onCrash})`,
-    `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; delayed if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
+    `failovers  for ${renderDuration(failover.calmMs)} after one, the heartbeat timeout is doubled; delayed if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
     ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),
     ...(timing.isPatient === true
-      ? [`patience   a silent host, disk or network is waited for ${renderDuration(timing.suspectMs)}`]
+      ? [`timeout    an unresponsive host, disk or network is given ${renderDuration(timing.suspectMs)}`]
       : []),
-    `disks      stalled if a small sync takes ${renderDuration(failover.diskStallMs)}`,
-    `timing     heartbeat ${timing.heartbeatMs} ms, suspicion ${timing.suspectMs} ms, election ${timing.electionMsMin} to ${timing.electionMsMax} ms, lease ${timing.leaseMs} ms`,
+    `disks      stalled if a test fsync takes ${renderDuration(failover.diskStallMs)}`,
+    `timing     heartbeat timeout ${renderDuration(timing.suspectMs)}, lease ${renderDuration(timing.leaseMs)}, Raft heartbeat interval ${renderDuration(timing.heartbeatMs)}, Raft election after ${renderDuration(timing.electionMsMin)} to ${renderDuration(timing.electionMsMax)}`,
     // Absent in the answer of an older release.
     ...(topology.cloneRateMax == null
       ? []
       : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
     ...(topology.memberSlots
-      ? ["slots      keep WAL for members that are away, up to max_slot_wal_keep_size"]
+      ? ["slots      keep WAL for members that are unreachable, up to max_slot_wal_keep_size"]
       : []),
     ...(topology.keepsWal === false
       ? ["WAL        only wal_keep_size is kept for members (--member-slots no)"]
@@ -451,5 +451,5 @@ function whole(text: string): number {
 }
 
 function renderDuration(durationMs: number): string {
-  return durationMs % 1_000 === 0 ? `${durationMs / 1_000} s` : `${durationMs} ms`;
+  return durationMs >= 1_000 ? `${durationMs / 1_000} s` : `${durationMs} ms`;
 }

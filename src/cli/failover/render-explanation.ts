@@ -3,13 +3,18 @@ import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 
 const NO_MAJORITY =
-  "There is no majority, so no failover and no change of settings is possible: start members until more than half of the voters run.";
+  "There is no Raft majority, so no failover and no change of settings is possible. Start members until more than half of the voters are running.";
 
-/** The answer first, then the reason, then what can be done. */
+/** The worst thing first: stopped writes, or else the warnings, which come sorted. Each is followed by what can be done. */
 export function renderExplanation(explanation: ExplanationDocument): string {
   const { lost, sentence, wayOut, passedOver, cohort, successor, leader, lossOffer } = explanation;
   const isAsked = lost.length > 0;
+  const isStopped = ["commits-wait", "held", "failover"].includes(explanation.outcome);
+  const warnings = (explanation.warnings ?? [])
+    .filter(({ code }) => !(isStopped && code === "not-writable"))
+    .flatMap(({ text, hint }) => [`Warning: ${text}`, `  ${hint}`]);
   const lines = [
+    ...(isStopped ? [] : warnings),
     ...(isAsked ? [`If ${lost.join(" and ")} ${lost.length === 1 ? "was" : "were"} lost now:`] : []),
     sentence,
     ...(wayOut === null ? [] : [`What to do: ${wayOut}`]),
@@ -18,12 +23,17 @@ export function renderExplanation(explanation: ExplanationDocument): string {
       : [`Commits would then wait for any ${cohort.k} of ${cohort.standbys.join(", ") || "nobody"}.`]),
     ...passedOver
       .filter(({ member }) => !lost.includes(member))
-      .map(({ member, reason }) => `Not ${member}: ${reason}.`),
+      .map(({ member, reason }) => `${member} is not chosen: ${reason}.`),
     ...(explanation.isMajorityLeft
       ? []
-      : [isAsked ? "Too few voters would be left for a majority." : NO_MAJORITY]),
-    ...(isAsked || leader === null ? [] : ["", `The leader ${leader.by}: ${leader.text}`]),
-    ...(isAsked || leader?.wayOut == null ? [] : [`What to do: ${leader.wayOut}`]),
+      : [isAsked ? "Too few voters would be left for a Raft majority." : NO_MAJORITY]),
+    ...(isStopped ? warnings : []),
+    ...(isAsked || leader === null || leader.reason === "steady"
+      ? []
+      : ["", `The Raft leader ${leader.by} reports: ${leader.text}`]),
+    ...(isAsked || leader?.wayOut == null || leader.wayOut === wayOut
+      ? []
+      : [`What to do: ${leader.wayOut}`]),
     ...(isAsked || explanation.archive == null ? [] : [explanation.archive]),
     ...(explanation.price?.losses ?? lossesByOlder(explanation)),
     ...(lossOffer === null ? [] : ["", ...renderLossOffer(lossOffer)]),

@@ -29,10 +29,9 @@ export function renderFailovers(
     { head: "kind", text: ({ kind }) => kind, leftOut: 3 },
     { head: "from", text: ({ from }) => from },
     { head: "to", text: ({ to }) => to ?? "-" },
-    { head: "epoch", text: ({ epoch, nextEpoch }) => `${epoch} -> ${nextEpoch ?? "?"}`, leftOut: 6 },
     { head: "reason", text: ({ reason, loss }) => (loss === RESTORED_LOSS ? `${reason} (restore)` : reason) },
-    { head: "writable in", text: renderPause, leftOut: 2 },
-    { head: "all back in", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
+    { head: "downtime", text: renderPause, leftOut: 2 },
+    { head: "rejoined after", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
     {
       head: "loss",
       text: lossInBrief,
@@ -46,7 +45,7 @@ function lossInBrief(failover: FailoverDocument): string {
   const kinds = kindsOfLoss(failover);
   if (kinds.length > 0) return kinds.join(", ");
   if (failover.to === null) return "not known";
-  return renderLost(failover).length === 0 ? "none" : "no commit";
+  return renderLost(failover).length === 0 ? "none" : "no commits";
 }
 
 /** With the longest label, and a duration of a day behind the bar, a line has 80 columns. */
@@ -57,10 +56,10 @@ const BAR_WIDTH = 30;
  * one scale. Later ones have their own, because a slow rejoin would flatten the others.
  */
 export function renderFailover(failover: FailoverDocument): string {
-  const { number, kind, from, to, epoch, nextEpoch, reason, reasonText, at, by } = failover;
+  const { number, kind, from, to, reason, reasonText, at, by } = failover;
   const asked = by === "leader" ? "" : `, by ${by}`;
   const head = [
-    `${kind} no. ${number}: ${from} -> ${to ?? "not chosen yet"}, epoch ${epoch} -> ${nextEpoch ?? "?"}`,
+    `No. ${number}, ${kind === "switchover" ? kind : `${kind} failover`}: ${from} -> ${to ?? "not chosen yet"}`,
     `${at}${asked}`,
     `${reason}: ${reasonText}`,
   ];
@@ -77,7 +76,7 @@ export function renderFailover(failover: FailoverDocument): string {
     "",
     ...(failover.pauseMs === undefined || sinceFirstSign(failover, "writable") === null
       ? []
-      : [`Writes paused for ${renderPause(failover)}.`]),
+      : [`Writes were unavailable for ${renderPause(failover)}.`]),
     ...losses(failover),
   ];
   return `${parts.map(withoutControls).join("\n").trimEnd()}\n`;
@@ -94,7 +93,7 @@ function losses(failover: FailoverDocument): readonly string[] {
 
 function timeline(failover: FailoverDocument): readonly string[] {
   const steps = stepsOf(failover);
-  if (steps.length === 0) return ["  no times yet"];
+  if (steps.length === 0) return ["  no phase has finished yet"];
   const early = steps.filter(({ isLate }) => !isLate);
   const late = steps.filter(({ isLate }) => isLate);
   const earlyMs = Math.max(1, ...early.map(({ toMs }) => toMs));
@@ -119,12 +118,12 @@ function positions({ positions: seen, passedOver, to }: FailoverDocument): reado
   if (seen.length === 0) return [];
   const whyNot = new Map(passedOver.map(({ member, reason }) => [member, reason]));
   const table = renderTable(
-    ["member", "position", "pledged", ""],
+    ["member", "position", "fenced", ""],
     seen.map(({ member, position, hasPledged }) => [
       member,
       position ?? "-",
       hasPledged ? "yes" : "no",
-      member === to ? "appointed" : (whyNot.get(member) ?? ""),
+      member === to ? "chosen for promotion" : (whyNot.get(member) ?? ""),
     ]),
   );
   return table

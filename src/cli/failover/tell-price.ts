@@ -24,7 +24,7 @@ export function renderPrice({ sentences }: Pick<PriceDocument, "sentences">): st
   return renderLines(sentences);
 }
 
-/** A member of an older release cannot tell it, and that holds no change up. */
+/** A member of an older release cannot tell it, and that holds no change up. @throws {CliError} if a named member does not exist. */
 export async function readPrice(
   client: Client,
   query: Asked,
@@ -33,12 +33,13 @@ export async function readPrice(
   try {
     return await client.get("/v1/price", { query, deadlineMs });
   } catch (error) {
-    if (!(error instanceof CliError)) throw error;
-    // The change would be refused in the same words.
-    if (error.problem?.code === "member-unknown") return { isLoss: false, sentences: [] };
+    // A change of an unknown member would be refused in the same words, so it must not be announced.
+    if (!(error instanceof CliError) || error.problem?.code === "member-unknown") throw error;
     return {
       isLoss: false,
-      sentences: ["It is not known which rows, sessions and slots this costs: no member has told."],
+      sentences: [
+        "The impact on unlogged tables, sessions and replication slots is not known: no member has reported it.",
+      ],
     };
   }
 }
@@ -55,7 +56,7 @@ export async function tellPrice(
   what: string | null,
   price: Pick<PriceDocument, "isLoss" | "sentences">,
 ): Promise<void> {
-  const words = renderLines([what ?? "At today's price:", ...price.sentences]);
+  const words = renderLines([what ?? "If it ran now, the impact would be:", ...price.sentences]);
   if (!isWatched(ports, options) || (what === null && !price.isLoss)) return ports.terminal.err(words);
   await (price.isLoss ? askIfMeant(ports, words.trimEnd()) : warnFirst(ports, {}, words.trimEnd()));
 }
@@ -69,7 +70,7 @@ export async function requireDryRuns(client: Client): Promise<void> {
   throw new CliError(
     EXIT.refused,
     "The cluster may have members of a release before 0.4.0, which would take a dry run for the change. Nothing was changed.",
-    "'guacamole explain' names what a change of the primary loses.",
+    "'guacamole explain' shows what a failover or switchover would lose.",
   );
 }
 

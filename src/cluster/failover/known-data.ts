@@ -39,7 +39,7 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   const hasOthers = cluster.state.members.some(({ id, kind }) => id !== member.id && kind === "data");
   // A primary without promises is stopped first, as one that nobody has appointed.
   if (!hasRecord && hasOthers && member.data !== "none" && postgres.kind !== "primary")
-    return { kind: "without-promises", why: "the promises beside it are missing" };
+    return { kind: "without-promises", why: "guacamole's fencing state beside it is missing" };
   // A clone has passed the gate, and takes the place of the directory that was noted.
   const note = promises.formerDataIds?.includes(member.noted?.dataId ?? "") ? undefined : member.noted;
   if (note !== undefined && note.dataId !== (promises.dataId ?? note.dataId))

@@ -1,5 +1,5 @@
 /** The price of a planned change, and its sentences. `decision/failover/price-of.ts` computes it. */
-import { formatDuration } from "../../base/duration.ts";
+import { renderDuration } from "../../base/duration.ts";
 import { type ReplayForecast, wordForecast } from "./replay-forecast.ts";
 
 export const CHANGE_KINDS = [
@@ -62,7 +62,7 @@ export function wordPrice(price: Price): string[] {
     price.siteToCopy === undefined
       ? []
       : [
-          `There is no current second site until ${price.siteToCopy} has copied all data anew, which it begins when the way back ends.`,
+          `There is no up-to-date standby cluster until ${price.siteToCopy} has been cloned again, which begins when the rollback window ends.`,
         ];
   return [
     ...(price.risks ?? []),
@@ -88,14 +88,16 @@ export function wordLosses({ kind, emptied, slots }: Pick<Price, "kind" | "empti
     ...(emptied === null || emptied.count === 0
       ? []
       : [
-          `${SUBJECTS[kind]} empties these unlogged tables: ${tables}. ALTER TABLE … SET LOGGED keeps one's rows.`,
+          `${SUBJECTS[kind]} empties these unlogged tables: ${tables}. ALTER TABLE … SET LOGGED keeps a table's rows.`,
         ]),
     ...(logical === ""
       ? []
       : [
-          `These consumers of logical replication could not continue, and would have to copy everything anew: ${logical}.`,
+          `These consumers of logical replication could not continue, and would have to copy all data again: ${logical}.`,
         ]),
-    ...(physical === "" ? [] : [`These physical slots are lost, with the WAL that they keep: ${physical}.`]),
+    ...(physical === ""
+      ? []
+      : [`These physical replication slots are lost, with the WAL that they keep: ${physical}.`]),
   ];
 }
 
@@ -117,9 +119,9 @@ export function wordUnknown({
 
 const SUBJECTS: Readonly<Record<ChangeKind, string>> = {
   standbys: "The stop",
-  switchover: "A change of the primary",
+  switchover: "A failover or switchover",
   "in-place": "The restart",
-  handover: "The handover",
+  handover: "The site switchover",
   upgrade: "The upgrade",
   takeover: "The takeover",
 };
@@ -127,38 +129,40 @@ const SUBJECTS: Readonly<Record<ChangeKind, string>> = {
 const FATES = {
   held: "wait meanwhile, and stay connected",
   cut: "lose their sessions",
-  "by-role": "wait meanwhile if their role has transaction pooling, and else lose their sessions",
+  "by-role": "wait if their role uses transaction pooling, and otherwise lose their sessions",
 } as const;
 
 function wordClients({ sessions, pooled }: Price): string[] {
-  const servers = sessions.map(
-    ({ member, isPrimary, count }) =>
-      `${count ?? "an unknown number"} on ${isPrimary ? "the primary" : "the standby"} ${member}`,
-  );
-  if (servers.length === 0) return [];
-  if (pooled === null) return [`Sessions that end: ${servers.join(", ")}.`];
+  const servers = sessions
+    .filter(({ count }) => count !== 0)
+    .map(
+      ({ member, isPrimary, count }) =>
+        `${count ?? "an unknown number"} on ${isPrimary ? "the primary" : "the standby"} ${member}`,
+    );
+  const ended = servers.length === 0 ? [] : [`Sessions that are disconnected: ${servers.join(", ")}.`];
+  if (sessions.length === 0 || pooled === null || pooled.clients === 0) return ended;
   return [
-    `Sessions that end, with the poolers' own: ${servers.join(", ")}.`,
-    `The poolers' clients (${pooled.clients}) that use these servers ${FATES[pooled.fate]}.`,
+    ...ended,
+    `Pooler clients (${pooled.clients} connected) that use ${sessions.map(({ member }) => member).join(", ")} ${FATES[pooled.fate]}.`,
   ];
 }
 
 const BASES = {
-  measured: "as at the last switchover",
-  forecast: "by a forecast: no switchover was measured here, and the shutdown comes on top",
+  measured: "as measured at the last switchover",
+  forecast: "plus the primary's shutdown (no switchover has been measured here yet)",
 } as const;
 
 function wordPause({ kind, pause: { ms, basis, replay, endsWait } }: Price): string {
   if (endsWait !== undefined)
     return endsWait
-      ? "Commits wait for standbys already. The removal lets them go on, with fewer copies of each."
-      : "Commits wait for standbys already, and the removal does not end that.";
-  if (basis === "none") return "No write has to wait.";
+      ? "Commits are already blocked for lack of standbys. The removal lets them continue, with fewer copies of each."
+      : "Commits are already blocked for lack of standbys, and the removal does not end that.";
+  if (basis === "none") return "There is no downtime for writes.";
   if (kind === "in-place")
-    return "Writes stop while the primary restarts in place. For how long is not known.";
+    return "Writes stop while the primary restarts in place. The downtime cannot be estimated.";
   if (ms === null || basis === "unknown")
-    return `Writes stop. For how long is not known${kind === "upgrade" ? ": 'guacamole postgres upgrade --rehearse' measures it" : ""}.`;
-  const time = formatDuration(ms < 1_000 ? Math.ceil(ms / 10) * 10 : Math.ceil(ms / 1_000) * 1_000);
+    return `Writes stop, and the downtime cannot be estimated${kind === "upgrade" ? ": 'guacamole postgres upgrade --rehearse' measures it" : ""}.`;
+  const time = renderDuration(ms < 1_000 ? Math.ceil(ms / 10) * 10 : Math.ceil(ms / 1_000) * 1_000);
   const slow = replay === null ? "" : ` That includes replay: ${replay.member} ${wordForecast(replay)}.`;
-  return `Writes stop for about ${time}, ${BASES[basis]}.${slow}`;
+  return `Estimated downtime for writes: ${time}, ${BASES[basis]}.${slow}`;
 }

@@ -3,7 +3,7 @@
  * asks a new primary for more, so the successor and the standbys that must acknowledge each add their time to a failover.
  */
 import { renderBytes } from "../../base/byte-size.ts";
-import { formatDuration } from "../../base/duration.ts";
+import { renderDuration } from "../../base/duration.ts";
 import { mayBeInsideRecord } from "../../base/lsn.ts";
 import type { PostgresStatus, StandbyStatus } from "../observation.ts";
 
@@ -27,10 +27,10 @@ export function forecastReplay({ receivedLsn, replayedLsn, pace }: StandbyStatus
 
 /** The rest of a sentence that begins with the standby's name. */
 export function wordForecast({ leftBytes, bytesPerSecond, ms }: ReplayForecast): string {
-  const time = formatDuration(ms < 1_000 ? ms : Math.round(ms / 1_000) * 1_000);
+  const time = renderDuration(ms < 1_000 ? ms : Math.round(ms / 1_000) * 1_000);
   const left = `has ${renderBytes(leftBytes)} of WAL left to replay`;
   return bytesPerSecond === null
-    ? `${left}; its rate is not known, and at ${renderBytes(USUAL_REPLAY_BYTES_PER_SECOND)}/s that takes ${time}`
+    ? `${left}; its replay rate is not known, and at ${renderBytes(USUAL_REPLAY_BYTES_PER_SECOND)}/s that takes ${time}`
     : `${left}, which takes about ${time} at the measured ${renderBytes(bytesPerSecond)}/s`;
 }
 

@@ -39,18 +39,18 @@ export function whyNot(view: ClusterView, chosen: Candidate, candidates: readonl
 }
 
 function whyAbsent(view: ClusterView, id: MemberId): string {
-  if (!isHeard(view, id)) return "silent";
+  if (!isHeard(view, id)) return "not responding";
   const doubt = doubtOfMember(view, id);
   if (doubt !== null) return `its data is unknown: ${doubt.why}`;
-  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying the WAL that it has";
+  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying its local WAL";
   const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
-  return `no pledged standby (${kind})`;
+  return `not ready for promotion (PostgreSQL's state: ${kind})`;
 }
 
 function whyLess(chosen: Candidate, other: Candidate): string {
   const behind = compareWal(chosen.position, other.position);
   if (other.whyUnfit !== null && !chosen.isUnfit) return other.whyUnfit;
-  if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
+  if (chosen.position.epoch > other.position.epoch) return "its WAL is from an earlier primary";
   if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
   if (!other.isEligible) return "tagged no-failover";
   if (other.isLeaving) return "being removed or stopped";
@@ -65,6 +65,6 @@ function whyLess(chosen: Candidate, other: Candidate): string {
   )
     return `has ${other.replayLeftBytes} bytes left to replay`;
   if (chosen.isInPreferredZone && !other.isInPreferredZone) return "not in the preferred zone";
-  if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
-  return other.isShut && !chosen.isShut ? "admits no session yet" : "as good";
+  if (other.priority < chosen.priority) return `has a lower failover priority (${other.priority})`;
+  return other.isShut && !chosen.isShut ? "accepts no connections yet" : "an equally good candidate";
 }

@@ -151,7 +151,14 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
     if (isWaitedFor && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
-    if (taken !== undefined) return choose(view, reign, taken, offered, "a person took the loss");
+    if (taken !== undefined)
+      return choose(
+        view,
+        reign,
+        taken,
+        offered,
+        "an operator accepted the loss of commits that the new primary lacks",
+      );
     const missing = asked.filter((id) => !pledged.has(id));
     const offer = offerOf(offered);
     if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
@@ -200,7 +207,13 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   if (isChecking(chosen) && chosen !== taken)
     return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
-    return choose(view, reign, chosen, offered, "a person took the loss");
+    return choose(
+      view,
+      reign,
+      chosen,
+      offered,
+      "an operator accepted the loss of commits that the new primary lacks",
+    );
   const endsAsPrimary = inside.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
@@ -459,8 +472,8 @@ export function unguardedLoss(primary: PostgresStatus | null | undefined): strin
 
 function leaseLoss(lacksBytes: number): string {
   return lacksBytes === 0
-    ? "async durability: commits may be lost that the old primary acknowledged since it was seen last"
-    : `async durability: at least ${lacksBytes} bytes of WAL are lost that the old primary was seen to have`;
+    ? "asynchronous replication: the old primary's latest commits may be lost"
+    : `asynchronous replication: at least ${lacksBytes} bytes of the old primary's WAL are lost`;
 }
 
 /** All members that may have acknowledged commits, and the old primary. Under a lease every member with data. */

@@ -139,7 +139,7 @@ export function whyExcluded({ spec }: ClusterState, member: Member, occasion: Oc
 
 function whyDefective(view: ClusterView, member: Member, occasion: Occasion): string | null {
   const status = view.observations.get(member.id)?.status;
-  if (status?.ending !== undefined) return "shuts down";
+  if (status?.ending !== undefined) return "is shutting down";
   const [useless, unfit] = [whyUseless(view, status), whyUnfit(view, status)];
   if (useless !== null) return useless;
   if (occasion === "optional") return unfit === null ? null : `${unfit}, and takes over only if you name it`;
@@ -161,7 +161,7 @@ function whyNotReady(view: ClusterView, reign: Reign, member: Member, occasion: 
   if (occasion === "failover") return null;
   const standby = heardStandby(view, id);
   if (standby === null) return "does not answer as a standby";
-  if (standby.walReceiver?.status !== "streaming") return "does not stream";
+  if (standby.walReceiver?.status !== "streaming") return "is not streaming";
   return occasion === "return" && standby.pace?.isSlow === true
     ? wordForecast(forecastReplay(standby))
     : replayObjection(standby);

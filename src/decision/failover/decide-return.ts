@@ -20,7 +20,7 @@ import { lookedFacts, lossesOfSwitchover } from "./price-look.ts";
 
 /** A return that waits because of its price looks again so often: each look lists the files of every database. */
 export const LOOK_AGAIN_MS = 60_000;
-const PRICING: ReturnWait = { why: "its price is being looked up" };
+const PRICING: ReturnWait = { why: "the impact of the switchover is being checked" };
 
 interface WantedReturn {
   readonly reign: Reign;
@@ -117,11 +117,11 @@ function judge(
   });
   const [longest] = able.toSorted((one, other) => one.sinceMs - other.sinceMs);
   if (longest === undefined) {
-    const whys = members.map((member) => `${member.name} ${whyUnable(member) ?? "was not seen yet"}`);
-    return { why: whys.join("; ") || "no member with PostgreSQL is there" };
+    const whys = members.map((member) => `${member.name} ${whyUnable(member) ?? "has not reported yet"}`);
+    return { why: whys.join("; ") || "no member with PostgreSQL is in that zone" };
   }
   const pauseEndMs = pausedUntilMs(state.zoneReturn, afterMs, nowWallMs);
-  if (pauseEndMs !== null) return { why: "the last return is too recent", untilMs: pauseEndMs };
+  if (pauseEndMs !== null) return { why: "the last failback is too recent", untilMs: pauseEndMs };
   const proven = able.filter(({ sinceMs }) => nowMs - sinceMs >= afterMs).map(({ member }) => member);
   const { target } = chooseTarget(view, reign, { occasion: "return", among: proven });
   if (target === null)
@@ -132,7 +132,8 @@ function judge(
   // By the last look, however old: the warning lasts while the window is closed.
   const facts = lookedFacts(view, keyOf(view), Number.POSITIVE_INFINITY);
   const losses = lossesOfSwitchover(view, target.id, facts ?? NO_FACTS, facts !== null);
-  if (losses.length > 0) return { why: "it could lose rows or slots", losses };
+  if (losses.length > 0)
+    return { why: "the switchover could lose unlogged rows or replication slots", losses };
   const { maintenance } = state.spec;
   if (maintenance !== undefined && openStart(maintenance, nowWallMs) === null)
     return { why: "the maintenance window is closed", untilMs: nextStart(maintenance, nowWallMs) };

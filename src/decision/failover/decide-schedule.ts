@@ -63,7 +63,7 @@ function whyNever(
 ): string | null {
   const { reign, pauses = [] } = state;
   if (lateMs > LATE_MS_MAX)
-    return `it is ${Math.round(lateMs / 1_000)} s late: no leader could start it in time`;
+    return `it is ${Math.round(lateMs / 1_000)} s late: no Raft leader could start it in time`;
   if (reign !== null && reign.primaryId !== primaryId)
     return `${memberName(state, reign.primaryId)} is now the primary, not ${memberName(state, primaryId)}`;
   if (pauses.length > 0)

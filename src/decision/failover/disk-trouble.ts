@@ -2,6 +2,7 @@
  * A primary whose disk is stalled or full. The test of the disk only names the cause: PostgreSQL may commit all the while, as with its WAL on
  * another volume during a snapshot of the data. So the primary is replaced only once PostgreSQL has not worked for `diskStallMs`.
  */
+import { renderDuration } from "../../base/duration.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type Judgement, type Lost, lost, suspect } from "./judgement.ts";
 
@@ -14,7 +15,7 @@ export function judgeDisks(status: MemberStatus, diskMs: number, name: string): 
   if (hindrance === null || hindrance.forMs < diskMs) return null;
   return lost(trouble.reason, Math.max(trouble.detectionMs, hindrance.forMs), [
     ...trouble.evidence,
-    `${HINDRANCES[hindrance.sign] ?? HINDRANCES.test} for ${hindrance.forMs} ms`,
+    `${HINDRANCES[hindrance.sign] ?? HINDRANCES.test} for ${renderDuration(hindrance.forMs)}`,
   ]);
 }
 
@@ -26,7 +27,7 @@ export function noteStalledDisk(status: MemberStatus, diskMs: number, name: stri
 }
 
 const HINDRANCES = {
-  test: "PostgreSQL has passed no test of a login and a commit",
+  test: "test logins and commits have been failing",
   waits: "a client's statement or login has been waiting",
   rollbacks: "transactions have been failing",
 } as const;
@@ -36,7 +37,7 @@ function troubleOf({ disks = [] }: MemberStatus, diskMs: number, name: string): 
   const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
   if (stalled !== undefined) {
     return lost("disk-stalled", stalled.pendingMs ?? 0, [
-      `a small file in the ${stalled.place} directory of ${name} has not been synced for ${Math.round(stalled.pendingMs ?? 0)} ms`,
+      `a test fsync in the ${stalled.place} directory of ${name} has been hanging for ${renderDuration(stalled.pendingMs ?? 0)}`,
     ]);
   }
   const full = ofServer.find(({ isFull }) => isFull);

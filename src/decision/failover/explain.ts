@@ -105,7 +105,7 @@ function whyNoFailover(
   return reign.fence === null ? withholdFailover(view) : null;
 }
 
-const NO_MAJORITY = "too few voters would be left for a majority";
+const NO_MAJORITY = "there is no Raft majority, so no failover is possible";
 
 function hasMajority(view: ClusterView, lost: ReadonlySet<MemberId>): boolean {
   return votersLeft(view, lost).length * 2 > view.voterIds.length;
@@ -118,7 +118,7 @@ function votersLeft(view: ClusterView, lost: ReadonlySet<MemberId>): readonly Me
 /** How many voters would be left, and of how many. */
 function whoeverVotes(view: ClusterView, lost: ReadonlySet<MemberId>): string {
   const names = votersLeft(view, lost).map((id) => memberName(view.state, id));
-  return `left: ${names.join(", ") || "nobody"}, of ${view.voterIds.length} voters`;
+  return `${names.length} of ${view.voterIds.length} voters left: ${names.join(", ") || "none"}`;
 }
 
 /** The primary stays. Whether its commits continue. */
@@ -138,7 +138,7 @@ function explainCommits(
     return {
       outcome: "commits-wait",
       reason: "waiting-for-lease",
-      detail: "the lease is no longer renewed",
+      detail: "without a Raft majority it is not renewed",
     };
   if (left >= k) {
     const detail = isMajorityLeft ? null : `${NO_MAJORITY}; a healthy primary keeps running`;

@@ -1,4 +1,5 @@
 /** What the test connections and test writes of the primary's member say. */
+import { renderDuration } from "../../base/duration.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterView } from "../cluster-view.ts";
@@ -12,13 +13,13 @@ export function judgeChecks(view: ClusterView, { checks }: MemberStatus, name: s
   const told = detail === null ? [] : [detail];
   if (connectionFailingMs !== null && connectionFailingMs >= serverMs) {
     return lost("not-taking-connections", connectionFailingMs, [
-      `${name} has taken no new connection for ${Math.round(connectionFailingMs)} ms`,
+      `${name} has accepted no new connection for ${renderDuration(connectionFailingMs)}`,
       ...told,
     ]);
   }
   if (writeFailingMs === null || writeFailingMs < serverMs) return null;
   return lost("writes-stalled", writeFailingMs, [
-    `${name} has written nothing to WAL for ${Math.round(writeFailingMs)} ms`,
+    `${name} has been unable to write WAL for ${renderDuration(writeFailingMs)}`,
     ...told,
   ]);
 }

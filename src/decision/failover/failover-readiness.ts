@@ -25,13 +25,14 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
     };
   if (outcome !== "failover" || successorId === null) {
     const why = reason === null ? "No member could take over." : REASONS[reason];
-    return { isPossible: false, reason: detail === null ? why : `${why} (${detail})` };
+    const after = `If the primary ${memberName(state, reign.primaryId)} is lost, no standby is promoted. ${why}`;
+    return { isPossible: false, reason: detail === null ? after : `${after} (${detail})` };
   }
   const isStuck = (id: MemberId) => statusOf(snapshot, id)?.checks?.isReplayStuck === true;
   if (isStuck(successorId))
     return {
       isPossible: false,
-      reason: `${memberName(state, successorId)} would be chosen, and does not replay its WAL.`,
+      reason: `${memberName(state, successorId)} would be chosen for promotion, but its WAL replay is stuck.`,
     };
   if (cohort === null || cohort.k === 0 || mayDegrade(state.spec)) return { isPossible: true, reason: null };
   const left = cohort.standbyIds.filter(
@@ -44,6 +45,6 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
   if (left.length >= cohort.k) return { isPossible: true, reason: null };
   return {
     isPossible: false,
-    reason: `${memberName(state, successorId)} would take over, and its commits would wait: too few standbys would be left.`,
+    reason: `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`,
   };
 }

@@ -26,7 +26,7 @@ export function awaitSuccessor(
     case "waiting":
       return hold("waiting-for-pledges", `missing: ${succession.missing.map(nameOf).join(", ")}`);
     case "unrestored":
-      return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
+      return hold("restored-data-missing", `the restored data is on ${nameOf(reign.primaryId)}`);
     case "damaged":
       return hold("confirmed-wal-damaged", nameOf(succession.byId));
     case "checking":

@@ -78,12 +78,12 @@ function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {
     if (sooner === undefined) return { kind: "behind" };
     return {
       kind: "alien",
-      detail: `timeline ${sooner.timeline} was left before the point at which it began`,
+      detail: `the primary's history leaves timeline ${sooner.timeline} before that timeline began`,
     };
   }
   const common = lineage.ancestors.filter(({ timeline }) => timeline < own.timeline).at(-1);
   if (common === undefined)
-    return { kind: "alien", detail: `timeline ${own.timeline} has no common history` };
+    return { kind: "alien", detail: `timeline ${own.timeline} has no common history with the primary` };
   return { kind: "forked", timeline: common.timeline, atLsn: common.endLsn };
 }
 

@@ -1,4 +1,5 @@
 /** Whether the network between the primary and its standbys is interrupted. */
+import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
@@ -34,10 +35,10 @@ export function judgeCommits(
     return state === "streaming" && !isApart;
   });
   if (apart.length === 0 || areLeft.length > 0) return null;
-  const receiveNothing = `${apart.map((id) => memberName(view.state, id)).join(", ")} run, and receive nothing from it`;
+  const receiveNothing = `${apart.map((id) => memberName(view.state, id)).join(", ")}: running, but receiving no WAL from ${name}`;
   if (commitWaitMs !== null && commitWaitMs >= commitsMs)
     return lost("commits-stalled", commitWaitMs, [
-      `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
+      `commits on ${name} have been waiting for standbys for ${renderDuration(commitWaitMs)}`,
       receiveNothing,
     ]);
   const needsStandbys = primary.synchronous.names !== "" && cohortInForce(view.state, reign, primary).k > 0;
@@ -48,7 +49,7 @@ export function judgeCommits(
   const unreachedMs = needsStandbys && isOpenToThem && !isAnyHeard ? triedInVainMs(view, reign, apart) : 0;
   if (unreachedMs < commitsMs) return null;
   return lost("commits-stalled", unreachedMs, [
-    `commits on ${name} need a standby, and none has reached it for ${unreachedMs} ms`,
+    `commits on ${name} need a standby, and none has reached it for ${renderDuration(unreachedMs)}`,
     receiveNothing,
   ]);
 }

@@ -7,6 +7,7 @@
  *
  * A wrong suspicion costs an unnecessary failover, never data: the pledges do not depend on any of this.
  */
+import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
@@ -60,11 +61,11 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
     default:
       if (status.leaseEndedIn === reign.epoch && view.state.featureLevel >= 7)
         return lost("lease-ended", view.nowMs - observation.statusAtMs, [
-          `${nameOf(view, reign.primaryId)} got no new lease for ${leaseMsOf(view.state)} ms, so its supervisor stopped PostgreSQL`,
+          `${nameOf(view, reign.primaryId)} could not renew its lease for ${renderDuration(leaseMsOf(view.state))}, so its supervisor stopped PostgreSQL`,
         ]);
       return lost("postmaster-died", view.nowMs - observation.statusAtMs, [
         status.postgres.kind === "starting"
-          ? `the PostgreSQL of ${nameOf(view, reign.primaryId)} has ended its sessions, and admits no new ones: ${status.postgres.detail}`
+          ? `PostgreSQL on ${nameOf(view, reign.primaryId)} has terminated its sessions, and accepts no new ones: ${status.postgres.detail}`
           : `the supervisor of ${nameOf(view, reign.primaryId)} reports that its PostgreSQL is ${status.postgres.kind}`,
       ]);
   }
@@ -90,7 +91,7 @@ function judgeSilence(view: ClusterView, reign: Reign): Judgement {
   if (streaming.length > 0) return suspect("primary-silent-but-streaming", streaming.join(", "));
   const name = nameOf(view, reign.primaryId);
   const verdict = lost(isGone ? "member-gone" : "member-lost", silence, [
-    `${name} has been silent for ${Math.round(silence)} ms${isGone ? `, and ${proof}` : ""}`,
+    `${name} has not responded for ${renderDuration(silence)}${isGone ? `, and ${proof}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
   // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
@@ -103,7 +104,7 @@ function whyGone(view: ClusterView, reign: Reign): string | null {
   const observation = view.observations.get(reign.primaryId);
   if (observation?.isConnected === true) return null;
   if ((view.refusedAtMs ?? Number.NEGATIVE_INFINITY) > (observation?.heardAtMs ?? Number.NEGATIVE_INFINITY))
-    return "the ports of its member and of its PostgreSQL refuse connections";
+    return "its guacamole and PostgreSQL ports refuse connections";
   // A firewall that restarts breaks all connections, too. The profiles have always taken that for proof.
   const isEnough = view.state.spec.timing.isPatient !== true && observation !== undefined;
   return isEnough && everyStandbyLostIt(view, reign) ? "its connections broke" : null;
@@ -223,7 +224,7 @@ function judgeUnseen(
   if (disks.some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= unansweredMs / 2))
     return null;
   return lost("primary-not-answering", unansweredMs, [
-    `${name} cannot say whether its PostgreSQL serves, and has had no answer for ${Math.round(unansweredMs)} ms${"detail" in postgres ? `: ${postgres.detail}` : ""}`,
+    `guacamole on ${name} has had no answer from PostgreSQL for ${renderDuration(unansweredMs)}${"detail" in postgres ? `: ${postgres.detail}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
 }
@@ -258,7 +259,7 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: Mem
   if (refusal === undefined || refusal.forMs < patienceOf(view.state.spec).refusalMs) return null;
   const { cause, why, forMs } = refusal;
   const trouble = lost("not-taking-connections", forMs, [
-    `${nameOf(view, reign.primaryId)} has refused new sessions for ${forMs} ms: ${why}`,
+    `${nameOf(view, reign.primaryId)} has refused new sessions for ${renderDuration(forMs)}: ${why}`,
   ]);
   if (cause === "fault")
     return withSuccessor(view, reign, trouble, (id) => isSpared(view, reign.primaryId, refusal, id));
@@ -290,7 +291,7 @@ function judgeFrozen(
   if (postmasterState !== "stopped" || stoppedMs === null || stoppedMs < patienceOf(view.state.spec).frozenMs)
     return null;
   return lost("postmaster-frozen", stoppedMs, [
-    `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${Math.round(stoppedMs)} ms`,
+    `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${renderDuration(stoppedMs)}`,
   ]);
 }
 
@@ -311,7 +312,7 @@ function withSuccessor(
   const ids = new Set<MemberId>(able.map(({ id }) => id));
   const mayFollow = able.some((member) => mayBePrimary(view, member) && isOfUse(member.id));
   if (mayFollow && areEnoughPledged(reign, ids, true)) return trouble;
-  return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member could follow`);
+  return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member can take over`);
 }
 
 function mayBePrimary(view: ClusterView, member: Member): boolean {

@@ -28,7 +28,7 @@ export function refuseStale(state: FencingState, epoch: Epoch): Refusal | null {
   if (epoch >= state.newestEpoch) return null;
   return {
     code: "stale-epoch",
-    message: `epoch ${epoch} is over: epoch ${state.newestEpoch} was seen here`,
+    message: `the request is for a primary that has been replaced (epoch ${epoch}; this member knows epoch ${state.newestEpoch})`,
   };
 }
 
@@ -39,7 +39,7 @@ export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null
   if (epoch > state.pledgedEpoch) return null;
   return {
     code: "pledged",
-    message: `this member pledged to take no part in epoch ${state.pledgedEpoch} or an older one`,
+    message: `the request is for a primary that this member has fenced (epoch ${state.pledgedEpoch} or older)`,
   };
 }
 
@@ -130,7 +130,7 @@ export class FencingStore {
 /** @throws {Error} with the name of the file. */
 export function parseFencingState(text: string, file: string): FencingState {
   const damaged = new Error(
-    `${file} is damaged. It contains the promises of this member, so nothing happens without it. ` +
+    `${file} is damaged. It holds this member's fencing state, so guacamole cannot manage PostgreSQL without it. ` +
       "Restore it, or remove the data directory and the file, and let the member be cloned again",
   );
   let value: unknown;

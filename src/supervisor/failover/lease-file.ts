@@ -62,6 +62,6 @@ function readKeptLease(path: string): Result<KeptLease | null, string> {
   const isWhole =
     typeof bootId === "string" && typeof isReigning === "boolean" && Number.isSafeInteger(epoch);
   if (!isWhole || typeof untilMs !== "number" || typeof durationMs !== "number")
-    return err(`${path} does not say until when PostgreSQL may be primary`);
+    return err(`${path} does not contain the expiry of the primary's lease`);
   return ok({ bootId, epoch: epoch as Epoch, untilMs, durationMs, isReigning });
 }

@@ -57,7 +57,7 @@ export class LeaseKeeper {
     if (!read.ok) {
       // There was a lease with an unknown end. A running PostgreSQL may be primary under it, so the lease counts as ended (F6).
       const isReigning = postmaster.running !== null;
-      const taken = isReigning ? "the lease of the PostgreSQL that runs is over" : "there is no lease";
+      const taken = isReigning ? "the lease of the running PostgreSQL has expired" : "there is no lease";
       log.warn("supervisor.file.damaged", { message: read.error, taken });
       this.#lease = { epoch: EPOCH_ZERO, untilMs: hostTime.nowMs(), durationMs: 0 };
       this.#isReigning = isReigning;
@@ -200,7 +200,7 @@ export class LeaseKeeper {
     const lease = this.#lease;
     const nowMs = this.#options.hostTime.nowMs();
     if (lease?.epoch === epoch && !this.#isEnding && isStanding(lease, nowMs)) return lease;
-    throw new RequestRefused("no-lease", `no lease stands here for epoch ${epoch}`);
+    throw new RequestRefused("no-lease", `this member holds no valid lease as primary (epoch ${epoch})`);
   }
 
   /** Acts before it writes or logs anything, because the disk may hang. */

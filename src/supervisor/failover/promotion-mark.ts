@@ -24,7 +24,8 @@ export class PromotionMark {
     // The next supervisor must get the same answer, whatever runs then.
     if (found === null) rmSync(file, { force: true });
     else this.#write(identityOf(found));
-    const taken = found === null ? "nothing was told to promote" : "the PostgreSQL that runs was told to";
+    const taken =
+      found === null ? "no promotion was requested" : "the running PostgreSQL was already asked to promote";
     log.warn("supervisor.file.damaged", { message: kept.error, taken });
   }
 

@@ -26,11 +26,11 @@ export function openWatchdogDevice(path: string): WatchdogDevice {
   return {
     setTimeout: (seconds) => {
       if (ioctlInteger(file, WDIOC_SETTIMEOUT, seconds) === null)
-        throw new Error(`${path} takes no timeout: is it a watchdog?`);
+        throw new Error(`${path} does not accept a timeout: check that it is a watchdog device`);
       // An earlier warning that somebody has configured could do as much harm as the reset. Few drivers support it.
       ioctlInteger(file, WDIOC_SETPRETIMEOUT, 0);
       const taken = ioctlInteger(file, WDIOC_GETTIMEOUT, 0);
-      if (taken === null || taken < 1) throw new Error(`${path} does not say its timeout`);
+      if (taken === null || taken < 1) throw new Error(`${path} does not report its timeout`);
       return taken;
     },
     feed: () => {

@@ -1,3 +1,4 @@
+import { renderDuration } from "../../base/duration.ts";
 import type { Log } from "../../base/log.ts";
 import type { WatchdogDevice } from "./watchdog-device.ts";
 
@@ -62,7 +63,9 @@ export class Watchdog {
       device ??= open();
       this.#timeoutMs = device.setTimeout(timeoutSeconds(leaseMs)) * 1_000;
       if (this.#timeoutMs >= leaseMs)
-        throw new Error(`it cannot be set below ${this.#timeoutMs} ms, and a lease lasts ${leaseMs} ms`);
+        throw new Error(
+          `the watchdog's timeout cannot be set below ${renderDuration(this.#timeoutMs)}, and a lease lasts ${renderDuration(leaseMs)}`,
+        );
       this.#device = device;
       this.#leaseMs = leaseMs;
       this.#wasWarned = false;

@@ -51,9 +51,14 @@ describeStory(
       const { first, second } = sites;
       const writer = new OpenSession(first.anyMember);
       await writer.begin();
+      const { reign } = await first.seen("a pooler reports its client", ({ members }) =>
+        members.some(({ pooler }) => (pooler?.clients ?? 0) > 0),
+      );
       const held = await first.run("site", "handover");
       expect(held.stderr).toContain(wording("did-not-end-within"));
-      expect(held.stderr).toContain(wording("that-use-these-servers", wording("lose-their-sessions")));
+      expect(held.stderr).toContain(
+        wording("that-use-these-servers", reign?.primary, wording("lose-their-sessions")),
+      );
       await writer.ask("COMMIT");
       expect(writer.hasEnded).toBe(false);
 

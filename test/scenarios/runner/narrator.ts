@@ -208,7 +208,7 @@ export class Narrator implements Observer {
 /** Of a decision in a member's log, without durations, which differ at each turn. Null: all is well. */
 function whyOf({ reason, text, detail }: LogFields): string | null {
   if (UNREMARKABLE.has(reason)) return null;
-  return detail == null ? `${text}` : `${text} (${`${detail}`.replace(/\d+ ms/g, "… ms")})`;
+  return detail == null ? `${text}` : `${text} (${`${detail}`.replace(/[\d.]+ m?s\b/g, "… ms")})`;
 }
 
 /** @param opens it takes writes, or is about to: then the rule for commits is what matters, else whom it receives from. */

@@ -53,7 +53,7 @@ describe("PATCH /v1/topology", () => {
     const change = { durability: { mode: "async" }, timing };
     const changed = await ask(living({ featureLevel: 7 }), "PATCH", "/v1/topology", change);
     expect((await read<TopologyDocument>(changed)).notice).toContain(
-      wording("lease-ms-stops-primary-sooner", "4000"),
+      wording("lease-ms-stops-primary-sooner", "4 s"),
     );
     expect((await ask(living({ featureLevel: 6 }), "PATCH", "/v1/topology", change)).status).toBe(409);
   });

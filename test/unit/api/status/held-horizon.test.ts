@@ -102,7 +102,7 @@ test("a standby whose replay is slow is a warning, unless its pause is one", () 
   const postgres = { ...STANDBY, receivedLsn: STANDBY.replayedLsn + 20 * 2 ** 20, pace } as typeof STANDBY;
   expect(told({}, { postgres })).toEqual(
     one(
-      regex`^replay-slow: m2 ${wording("has-of-wal-left", "20.0 MB")}.*${wording("about-at-measured", "20s", "1.0 MB")}`,
+      regex`^replay-slow: m2 ${wording("has-of-wal-left", "20.0 MB")}.*${wording("about-at-measured", "20 s", "1.0 MB")}`,
     ),
   );
   expect(told({}, { postgres: { ...postgres, isPaused: true } })).toEqual(one(/^replay-paused/));

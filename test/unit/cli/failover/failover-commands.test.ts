@@ -17,6 +17,7 @@ import {
   observed,
   PRIMARY,
   reignOf,
+  STANDBY,
   stateOf,
   statusOf,
 } from "../../api/fixture.ts";
@@ -95,6 +96,27 @@ describe("guacamole explain", () => {
     expect(out).toContain(wording("no-automatic-failover", wording("too-few-members-reach-each")));
     expect(out).toContain(wording("what-to-do", wording("start-members-until-more")));
     expect(out).not.toContain("network");
+  });
+
+  test("begins with the first warning of status while writes continue", async () => {
+    const { fake } = member;
+    fake.observations.set(M3, { ...observed(statusOf(M3, STANDBY)), isConnected: false });
+    fake.local = statusOf(M1, { ...PRIMARY, unguarded: ["role app"] });
+    const [worst] = JSON.parse((await member.guacamole(["status", "--output", "json"])).out).warnings;
+    expect((await member.guacamole(["explain"])).out.split("\n")[0]).toEndWith(worst.text);
+  });
+
+  test("does not advise starting standbys that run and cannot connect to the primary", async () => {
+    const { fake } = member;
+    const obstacles = { upstream: { address: "m1:5432", why: "timeout expired" } };
+    fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
+    fake.observations.set(M1, observed(fake.local));
+    for (const id of [M2, M3])
+      fake.observations.set(id, observed(statusOf(id, { ...STANDBY, walReceiver: null }, { obstacles })));
+    const { out } = await member.guacamole(["explain"]);
+    expect(out).toStartWith(wording("writes-are-blocked"));
+    expect(out).toContain(obstacles.upstream.why);
+    expect(out).not.toContain("--on-quorum-loss");
   });
 });
 
@@ -176,7 +198,7 @@ describe("guacamole topology set", () => {
     expect(shown.out).toContain(
       `${wording("on-crash", wording("postgresql-is-restarted-failover-if", "20 s"), "restart")}\n`,
     );
-    expect(shown.out).toContain(wording("delayed-if-primaries-in-row", "3", "1500 ms"));
+    expect(shown.out).toContain(wording("delayed-if-primaries-in-row", "3", "1.5 s"));
   });
 
   describe("with more synchronous standbys", () => {

@@ -6,6 +6,7 @@ import type { PriceDocument } from "../../../../src/api/http/price-document.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderExplanation } from "../../../../src/cli/failover/render-explanation.ts";
+import { wordPrice } from "../../../../src/cluster/failover/price.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import {
@@ -267,4 +268,26 @@ test("explain does not say why a member that is assumed lost is passed over", as
   expect(
     said.split("\n").filter((line) => wordingLike("candidate-passed-over", /\w+/, /\w+/).test(line)),
   ).toEqual([wording("candidate-passed-over", "m3", "silent")]);
+});
+
+test.each([["switchover"], ["failover"], ["maintenance on"], ["member restart"]])(
+  "%s refuses an unknown member before it announces anything",
+  async (command) => {
+    const { code, err } = await member.guacamole([...command.split(" "), "m9"]);
+    expect(code).toBe(3);
+    expect(err).toStartWith(`guacamole: ${wording("read-snapshot-no-member-has-this-name")}`);
+  },
+);
+
+test("the stop of the primary says that it switches over, and that of a standby does not", async () => {
+  const moves = wording("primary-switches-over-first", "m1");
+  expect((await member.guacamole(["maintenance", "on", "m1", "--dry-run"])).out).toStartWith(moves);
+  expect((await price("change=stop&members=m3")).sentences.join()).not.toContain(moves);
+  expect((await price("change=switchover")).sentences.join()).not.toContain(moves);
+});
+
+test("the impact does not mention sessions where there are none", async () => {
+  const none = { ...(await price("change=stop&members=m3")), pooled: { clients: 0, fate: "held" as const } };
+  const sessions = [{ member: "m3", isPrimary: false, count: 0 }];
+  expect(wordPrice({ ...none, sessions })).toEqual([wording("price-no-write-has-to-wait")]);
 });

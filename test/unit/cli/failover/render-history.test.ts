@@ -58,7 +58,7 @@ test("a change that is in progress, or that lost something, says so", () => {
     detectionMs: null,
     positions: [],
   });
-  expect(begun).toContain(wording("no-epoch", "m1", wording("not-chosen-yet"), "7", "?"));
+  expect(begun).toContain(wording("no-epoch", "m1", wording("not-chosen-yet")));
   expect(begun).toContain(wording("no-times-yet"));
   expect(renderFailover({ ...FAILOVER, loss: "m2 may hold more", by: "ann" })).toContain(
     wording("possible-loss", "m2 may hold more"),
@@ -74,7 +74,7 @@ test("emptied tables and lost slots are named, and so is a loss that is not know
     wording("no-acknowledged-commit-to-logged"),
     "",
   ]);
-  expect(renderFailovers([costly])).toEndWith("unlogged, slots\n");
+  expect(renderFailovers([costly])).toEndWith("unlogged rows, slots\n");
   const { lost: _, ...untold } = FAILOVER;
   expect(renderFailover(untold)).toContain(wording("it-is-not-known-whether-unlogged-tables"));
   expect(renderFailovers([untold])).toEndWith(`${wording("no-commit")}\n`);
@@ -97,7 +97,7 @@ test("the list fits the terminal: the least important columns are left out, and 
   expect(renderFailovers(many, 80)).toEqual(recorded("no-when-kind"));
   const lossy = renderFailovers([{ ...FAILOVER, reason: "not-taking-connections", loss: "a few" }], 80);
   expect(widthOf(lossy)).toBeLessThanOrEqual(80);
-  expect(lossy).toContain("possible");
+  expect(lossy).toContain("maybe");
   // Narrower than what has to stay: it wraps, and nothing more is left out.
   expect(renderFailovers(many, 20)).toContain("member-lost");
 });
@@ -109,7 +109,7 @@ test("the list has one row per change, or says that there is none", () => {
     .split("\n");
   expect(rows).toHaveLength(3);
   expect(rows[1]).toContain("100 ms");
-  expect(rows[2]).toContain("possible");
+  expect(rows[2]).toContain("maybe");
 });
 
 test("the list tells a restore from another accepted loss", () => {

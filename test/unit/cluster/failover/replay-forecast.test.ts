@@ -55,7 +55,7 @@ test("short bursts are never slow; a lasting backlog is, until it is nearly gone
   const lasting = [...run(1, 28), ...run(40, 4)];
   expect(slowOf(lasting).at(-1)).toBe(true);
   expect(lasting.map(forecastReplay).map(wordForecast).at(-1)).toContain(
-    wording("which-takes-about", wording("of-wal-left-to-replay", "24.0 MB"), "6s"),
+    wording("which-takes-about", wording("of-wal-left-to-replay", "24.0 MB"), "6 s"),
   );
   expect(lasting.map(replayObjection).at(-1)).toBeNull();
   expect(slowOf([...run(3, 0), ...run(3, 8)])).not.toContain(false);

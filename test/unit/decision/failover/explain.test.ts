@@ -50,7 +50,7 @@ describe("explainLoss()", () => {
       outcome: "failover",
       successorId: id("m2"),
       passedOver: [
-        { memberId: id("m1"), reason: "silent" },
+        { memberId: id("m1"), reason: wording("candidate-not-responding") },
         { memberId: id("m3"), reason: wording("behind-by-bytes", "10") },
       ],
       detectionMs: 1_000,
@@ -64,7 +64,7 @@ describe("explainLoss()", () => {
     expect(ask(["m1", "m3"])).toMatchObject({
       outcome: "held",
       reason: "majority-lost",
-      detail: "left: m2, of 3 voters",
+      detail: "1 of 3 voters left: m2",
       isMajorityLeft: false,
     });
     // Whoever is left hears nobody: it is not its network that is to be mended.
