@@ -34,7 +34,8 @@ export class Removal {
   /** For a removal that an operator has asked for. @throws {Error} if the log does not take it. */
   async endGrace(): Promise<void> {
     if (this.#options.consensus.state.retentionShortenedAtMs === undefined) return;
-    if (!(await this.#commit({ kind: "end-retention-grace" }))) throw new Error("it cannot write to the log");
+    if (!(await this.#commit({ kind: "end-retention-grace" })))
+      throw new Error("the Raft leader cannot write to the Raft log");
   }
 
   /** It may leave the removal open in the log, for `end`. */
@@ -64,7 +65,7 @@ export class Removal {
       for (const store of survey.withOldWal) {
         const result = await this.#take(store, { kind: "remove-wal", cut }, expiryId);
         if (result?.hasOldWal === false) walBefore = cut.before;
-        else this.#failQuietly(store, `WAL from before ${cut.before} is still there after its removal`);
+        else this.#failQuietly(store, `WAL older than ${cut.before} still exists after its removal`);
       }
     // A step that goes on has its end recorded by a later turn.
     if (!this.#isPutOff) await this.end(survey, walBefore);
@@ -99,8 +100,8 @@ export class Removal {
 
   #fail({ member }: Store, why: string): void {
     this.failures.push({
-      why: `the removal has failed on ${member} (${why})`,
-      remedy: `On ${member}, PostgreSQL's system user must be able to delete there. Then run 'guacamole backup expire'.`,
+      why: `the removal failed on ${member} (${why})`,
+      remedy: `On ${member}, let PostgreSQL's system user delete files in the backup storage. Then run 'guacamole backup expire'.`,
     });
   }
 

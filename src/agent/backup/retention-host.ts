@@ -42,7 +42,7 @@ export class RetentionHost {
   async take(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
     const { consensus, supervisor } = this.#options;
     const tool = this.#tool();
-    if (tool === null) throw new Error("its configuration names no tool for backups");
+    if (tool === null) throw new Error("guacamole.toml on this host configures no backup tool");
     if (step.kind !== "look-at-wal") {
       const { kind } = await consensus.barrier(BARRIER_MS);
       const { expiry } = consensus.state;

@@ -45,7 +45,8 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
   async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
     const { consensus, clock } = this.options;
-    if (!this.#isActive(tried)) throw new Error("it does not lead, or knows no retention");
+    if (!this.#isActive(tried))
+      throw new Error("this member is not the Raft leader, or no retention policy is set");
     if (!isDryRun) {
       await new Removal(this.options).endGrace();
       const answered = new AbortController();
@@ -98,7 +99,9 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     this.#round ??= this.#look()
       .catch((error: unknown) => {
         this.options.log.error("retention.failed", { error: messageOf(error) });
-        this.#status = [{ code: "expiry-failed", why: messageOf(error), remedy: "See the leader's log." }];
+        this.#status = [
+          { code: "expiry-failed", why: messageOf(error), remedy: "See guacamole's log on the Raft leader." },
+        ];
         return LATE_MS;
       })
       .finally(() => {
@@ -155,7 +158,7 @@ function unsetWalDirectory({ state, stores, isComplete }: Survey): readonly Hind
   if (!isUnset || restoreCommandOf(state.spec) === "") return [];
   return [
     {
-      why: "no host says in which directory the archive is",
+      why: "no host has the directory of the WAL archive configured",
       remedy:
         "Archive with 'guacamole backup set --archive-dir'. Or set wal-dir under [backup] of guacamole.toml on each host, and restart guacamole there.",
     },

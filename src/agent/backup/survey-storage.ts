@@ -116,6 +116,6 @@ function doubtOf({ member, tool }: Store, error: string): Hindrance {
   const remedy =
     tool === "pgbackrest"
       ? `Run 'pgbackrest info' on ${member}, as PostgreSQL's system user.`
-      : `On ${member}, mount the archive. With an archive_command of your own, correct wal-dir under [backup] of guacamole.toml: it must be where archive_command puts WAL. Or let guacamole archive there, with 'guacamole backup set --archive-dir'.`;
-  return { why: `the archive is not found on ${member} (${error})`, remedy };
+      : `On ${member}, mount the archive. With an archive_command of your own, correct wal-dir under [backup] of guacamole.toml: it must be where archive_command puts WAL. Or let guacamole manage archiving, with 'guacamole backup set --archive-dir'.`;
+  return { why: `the WAL archive was not found on ${member} (${error})`, remedy };
 }

@@ -15,7 +15,8 @@ export async function feedUpgrade(
     const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...given });
     if (wantedPiece === undefined) return;
     const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
-    if (!read.ok) throw new Error(`the primary's host does not give the new data: ${read.error}`);
+    if (!read.ok)
+      throw new Error(`the upgraded data cannot be fetched from the primary's host: ${read.error}`);
     given = { piece: { ...wantedPiece, data: read.value } };
   }
 }

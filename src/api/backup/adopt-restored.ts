@@ -71,7 +71,7 @@ export async function adoptRestored(
     if (ports.clock.nowMs() > untilMs)
       throw conflict(
         "restore-refused",
-        `The primary changes again and again, so the restored data of ${member.name} did not become the cluster's. It is kept.`,
+        `The cluster did not switch to the restored data on ${member.name}, because the primary keeps changing. The restored data is kept.`,
         "'guacamole status' shows why. Then run the same command again.",
       );
   }
@@ -83,8 +83,9 @@ async function requireMajority(ports: ApiPorts): Promise<void> {
   throw new ApiProblem({
     status: 503,
     code: "no-leader",
-    detail: "There is no Raft leader, so the restored data cannot become the cluster's. It is kept.",
-    hint: "A majority of members must be up. If the others are lost for good, run 'guacamole recover' first.",
+    detail:
+      "The cluster cannot switch to the restored data, because there is no Raft leader. The restored data is kept.",
+    hint: "A majority of members must be up. If the others are lost for good, restore the quorum first: see 'guacamole recover --help'.",
   });
 }
 
@@ -105,8 +106,8 @@ async function acceptLoss(
     if (error.parts.code === "stale-epoch") return false;
     throw new ApiProblem({
       ...error.parts,
-      detail: `${name} has the restored data in place, but the cluster is not known to have taken it (${error.parts.code}).`,
-      hint: "Run the command again. 'guacamole restore status' says where the member's data from before is.",
+      detail: `${name} has the restored data in place, but it is not known whether the cluster has switched to it (${error.parts.code}).`,
+      hint: "Run the command again. 'guacamole restore status' shows where the member's previous data is kept.",
     });
   }
 }
@@ -127,7 +128,7 @@ export async function askToRestore(
   throw conflict(
     "restore-refused",
     `${member.name}: ${answer.error}.`,
-    "'guacamole restore status' shows what is known of restores.",
+    "'guacamole restore status' shows the state of each restore.",
   );
 }
 
@@ -145,7 +146,7 @@ async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position>
   throw new ApiProblem({
     status: 504,
     code: "restore-not-started",
-    detail: `PostgreSQL does not start on ${member.name} with the restored data. The cluster goes on as before.`,
+    detail: `PostgreSQL does not start on ${member.name} with the restored data. The cluster keeps running on its current data.`,
     hint: "'guacamole status' shows why. Then run the same command again.",
   });
 }

@@ -31,7 +31,7 @@ const FIELD = "backups.archive";
 /** From here on no member can go back to a release without `guacamole wal`. */
 const LEVEL = 7;
 const NOT_SHARED =
-  "the directory is empty there, and not on another host. Mount the same storage on every host";
+  "the directory is empty on this host but not on another, so it is not shared. Mount the same storage on every host";
 const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
 /** A quiet server archives its WAL, too. */
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
@@ -134,8 +134,8 @@ export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
   if (featureLevel >= LEVEL) return;
   throw conflict(
     "archive-refused",
-    "Members of this cluster may still run a release that cannot archive by this setting. Nothing was changed.",
-    "Upgrade guacamole on every host, and finish that: 'guacamole upgrade show' says what is left.",
+    "Members of this cluster may still run a release that does not support this archive setting. Nothing was changed.",
+    "Upgrade guacamole on every host, then run 'guacamole upgrade finish'.",
   );
 }
 
@@ -194,7 +194,8 @@ async function tried(
   }
   const problems = answers.flatMap(({ name, answer }) => {
     if (answer?.ok && answer.value.isEmpty) return [{ name, problem: NOT_SHARED }];
-    const problem = answer?.ok === false ? `it could not be tried (${answer.error})` : answer?.value.problem;
+    const problem =
+      answer?.ok === false ? `the archive could not be tested (${answer.error})` : answer?.value.problem;
     return problem == null ? [] : [{ name, problem }];
   });
   const told = [...Map.groupBy(problems, ({ problem }) => problem)].map(
@@ -217,7 +218,7 @@ async function tried(
     return { commands: stanzaCommands(place.stanza, first), notices };
   throw conflict(
     "archive-refused",
-    "The hosts differ in program or config-file under [backup] of guacamole.toml, and all get the same commands. Nothing was changed.",
+    "The hosts differ in program or config-file under [backup] of guacamole.toml, but all must use the same archive_command. Nothing was changed.",
     "Use the same paths on every host; the files' contents may differ.",
   );
 }

@@ -62,8 +62,8 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
   if (snapshot.state.isDrill === true)
     throw conflict(
       "drill",
-      "This cluster is a drill, and does not look at the backups.",
-      "Ask the living cluster.",
+      "This cluster is a disaster recovery drill, and does not access the backups.",
+      "Run the command on the live cluster.",
     );
   const answers = (await listBackups(ports, dataMembers(snapshot.state), callsMax)).map(
     ({ member: { name }, answer }) =>

@@ -154,9 +154,9 @@ function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly str
       : `No backups can be made on ${none}: guacamole.toml there has neither postgres.backup-dir nor backup.tool.`,
     plain === "" || Object.keys(schedule).length === 1
       ? []
-      : `Each backup on ${plain} is a full one: pg_basebackup makes no others.`,
+      : `Each backup on ${plain} is a full backup, because that host uses pg_basebackup.`,
     restoreCommandOf(target) === ""
-      ? "No backup can be restored or rehearsed before WAL is archived, and restore_command is set."
+      ? "No backup can be restored or tested until WAL is archived and restore_command is set."
       : [],
   ].flat();
 }

@@ -27,8 +27,8 @@ export function explainArchive(snapshot: ClusterSnapshot): string | null {
   if (status?.archive === undefined) return null;
   const { waiting = 0 } = status.archive;
   if (waiting === 0) return "The archive has all complete WAL files.";
-  const why = status.archiveFailure === undefined ? "" : ", because the archive does not take them";
-  return `${waiting} WAL files wait to be archived${why}. If the primary is lost, the next one archives what it has of them.`;
+  const why = status.archiveFailure === undefined ? "" : ", because archiving is failing";
+  return `${waiting} WAL files are waiting to be archived${why}. If the primary fails, the new primary archives those that it has received.`;
 }
 
 /** Another server has archived WAL under names that the cluster uses, or will use (`decision/backup/foreign-timeline.ts`). */
@@ -51,16 +51,16 @@ export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocum
   const warning = (text: string, hint: string) => [{ code: "archive-differs" as const, text, hint }];
   if (timeline > status.postgres.timeline)
     return warning(
-      `The archive has timeline ${timeline} of another server, which was promoted beside the primary. A restore or a delayed standby may follow it, and the next primary takes the same number.`,
-      `Unless that server's data is to become the cluster's, stop it, and ${move}`,
+      `The archive contains timeline ${timeline} from another server, which was promoted while the primary was running. A restore or a delayed standby may follow that timeline, and the next primary will use the same timeline number.`,
+      `Unless you want to keep that server's data instead of the cluster's, stop it, and ${move}`,
     );
   if (wal === suspected)
     return warning(
-      `The archive refuses the history of timeline ${timeline}. A server that was promoted earlier may have taken the same number.`,
-      `If the archive has ${wal} already, ${move} The right ones are then archived.`,
+      `The history file of timeline ${timeline} cannot be archived. A server that was promoted earlier may have used the same timeline number.`,
+      `If the archive has ${wal} already, ${move} The primary then archives its own files.`,
     );
   return warning(
-    `The archive has ${wal} with other contents: a server that was promoted earlier took timeline ${timeline} too, or a copy was cut short. Nothing more is archived, and a restore goes wrong there.`,
-    `If the archive belongs to this cluster alone, ${move} The right ones are then archived.`,
+    `Archiving is stuck, because the archive already has a different file named ${wal}. A server that was promoted earlier also used timeline ${timeline}, or the file is incomplete. A restore cannot replay correctly past that file.`,
+    `If the archive belongs to this cluster alone, ${move} The primary then archives its own files.`,
   );
 }

@@ -12,7 +12,7 @@ export function describeDamagedPages(snapshot: ClusterSnapshot): Warning[] {
       code: "backup-pages-damaged",
       reporters: [],
       text: `pgBackRest has found pages with wrong checksums in the primary's data. The newest backup, ${name}, has them too.`,
-      hint: `'pgbackrest info --stanza=STANZA --set=${name}' names the files. Repair them, or switch over to a sound standby and run 'guacamole member reinit NAME' for the damaged member. Then run 'guacamole backup create'.`,
+      hint: `'pgbackrest info --stanza=STANZA --set=${name}' names the files. Repair them, or switch over to an undamaged standby and run 'guacamole member reinit NAME' for the damaged member. Then run 'guacamole backup create'.`,
     },
   ];
 }

@@ -17,7 +17,7 @@ export function describeEnded(state: ClusterState, protection: Protection, origi
   const needsNewPlace =
     state.formerArchives !== undefined && (protection === "archive" || protection === "restore-command");
   const remedy = needsNewPlace
-    ? "Set archive_mode=on, archive_command and restore_command with 'guacamole config set', for a place that has no WAL of another major version."
+    ? "Set archive_mode=on, archive_command and restore_command with 'guacamole config set', for an archive that has no WAL of another major version."
     : "Set the values again, or go back to the version before it with 'guacamole spec rollback GENERATION'.";
   return {
     code: "protection-ended",
@@ -31,15 +31,15 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   const { retention, rehearsal } = snapshot.state.spec.backups ?? {};
   const needs = [
     retention?.windowMs === undefined ? [] : "retention window",
-    rehearsal?.schedule === undefined ? [] : "rehearsal schedule",
+    rehearsal?.schedule === undefined ? [] : "restore test schedule",
   ].flat();
   const why = needs.length === 0 ? null : whyNoArchive(snapshot);
   if (why === null) return [];
   return [
     {
       code: "archive-missing",
-      text: `The ${needs.join(" and the ")} cannot work without an archive: ${why}.`,
-      hint: "docs/guide/backups.md says how to archive WAL. To do without, run 'guacamole backup set --keep off --rehearse off'.",
+      text: `The ${needs.join(" and the ")} cannot work without a WAL archive: ${why}.`,
+      hint: "Set up archiving with 'guacamole backup set --archive-dir DIRECTORY --restart'. Or turn these settings off with 'guacamole backup set --keep off --rehearse off'.",
     },
   ];
 }
@@ -54,9 +54,10 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   if (primary !== null && primary.archive === undefined) {
     // A server that has just started archives before its member reports that.
     if (!hasProtection(state, "archive")) return "the primary archives no WAL";
-    if (primary.pendingRestart?.includes("archive_mode")) return "archive_mode waits for a restart";
+    if (primary.pendingRestart?.includes("archive_mode"))
+      return "archive_mode takes effect only after a restart";
   }
-  return hasProtection(state, "restore-command") ? null : "no restore_command fetches WAL";
+  return hasProtection(state, "restore-command") ? null : "no restore_command is set";
 }
 
 /** Advice and no warning: another tool may make the backups, and programs wait until a new cluster has no warnings. */
@@ -72,8 +73,8 @@ export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["adv
   if (succeeded !== undefined && !areAllGone) return [];
   return [
     {
-      text: "guacamole knows of no backup of this cluster. It does not see those of other tools.",
-      hint: "Standbys do not bring back deleted data. docs/guide/backups.md says how to set up backups.",
+      text: "guacamole knows of no backup of this cluster. It does not track backups taken with other tools.",
+      hint: "Standbys do not protect against deleted data. To set up backups, see 'guacamole backup --help'.",
     },
   ];
 }

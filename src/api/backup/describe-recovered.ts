@@ -15,7 +15,7 @@ export function requireHarmless({ isDrill }: ClusterState, spec: ClusterSpec): v
   if (live.length === 0) return;
   throw conflict(
     "drill",
-    `This cluster is a drill, and could act on the living one with a change of ${live.join(", ")}. Nothing was changed.`,
+    `This cluster is a disaster recovery drill, and a change of ${live.join(", ")} could affect the live cluster. Nothing was changed.`,
     `Leave these as 'guacamole spec export' shows them. ${REFUSAL_SENTENCES.drill.hint}`,
   );
 }
@@ -33,8 +33,8 @@ export function describeRecoveredTokens(state: ClusterState, recoveredAtMs: numb
   if (tokens === "") return null;
   return {
     code: "tokens-recovered",
-    text: `These tokens came back with the backup, and work even if they were revoked after it: ${tokens}.`,
-    hint: "'guacamole token revoke NAME' ends one. Confirm those that are to stay.",
+    text: `These API tokens were restored from the backup, and work even if they were revoked after it was taken: ${tokens}.`,
+    hint: "Revoke those that you do not want with 'guacamole token revoke NAME', and confirm the rest.",
   };
 }
 
@@ -43,7 +43,7 @@ export function describePausedRetention({ spec }: ClusterState): Warning | null 
   if (spec.backups?.retention === undefined) return null;
   return {
     code: "retention-paused",
-    text: "The retention is paused since the recovery from a backup: no backup and no WAL is removed, so their storage fills.",
-    hint: "Check the data, and that no other cluster uses this storage. A confirmation resumes it.",
+    text: "The retention is paused since the recovery from a backup: no backup and no WAL is removed, so the backup storage keeps filling up.",
+    hint: "Check the data, and that no other cluster uses this storage. Confirming this warning resumes the retention.",
   };
 }

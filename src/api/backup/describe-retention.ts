@@ -3,8 +3,8 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import type { Warning } from "../status/warning.ts";
 
 const TEXTS = {
-  "expiry-failed": "Old backups or WAL are not removed",
-  "expiry-held": "Old backups or WAL have been kept beyond the retention for hours",
+  "expiry-failed": "Expired backups or WAL could not be removed",
+  "expiry-held": "The removal of expired backups or WAL has been blocked for hours",
   "wal-dir-unset": "Old WAL is never removed",
 } as const;
 

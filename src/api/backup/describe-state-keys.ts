@@ -5,7 +5,7 @@ import type { Warning } from "../status/warning.ts";
 import { checksOf } from "./describe-restorable.ts";
 
 const code = "backup-key-missing";
-const LOSS = "After the loss of all hosts, the spec, the tokens and the CA would be gone.";
+const LOSS = "If all hosts are lost, so are the cluster's settings, API tokens and CA.";
 
 export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
   const { spec, jobs } = snapshot.state;
@@ -15,7 +15,7 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
     return [
       {
         code,
-        text: `Scheduled backups lack the cluster state, because there is no key to encrypt it. ${LOSS}`,
+        text: `Scheduled backups do not include guacamole's cluster state, because there is no key to encrypt it. ${LOSS}`,
         hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
       },
     ];
@@ -27,8 +27,8 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
     {
       code,
       reporters: [],
-      text: `The newest backup has no cluster state that a key of the spec opens. ${LOSS}`,
-      hint: "Run 'guacamole backup create'. If this stays, the log of the member that made it says why, or pgBackRest's option 'exclude' leaves the file out.",
+      text: `The newest backup has no cluster state that a configured backup key can decrypt. ${LOSS}`,
+      hint: "Run 'guacamole backup create'. If the warning remains, check the log of the member that took the backup, and that pgBackRest's 'exclude' option does not skip the state file.",
     },
   ];
 }

@@ -77,8 +77,8 @@ async function askLeader(
   if (!isTried && state.spec.backups?.retention === undefined)
     throw conflict(
       "retention-unset",
-      "No retention is set, so all backups and all WAL stay.",
-      "Try one, for instance: guacamole backup set --keep 14d --dry-run",
+      "No retention is set, so all backups and all WAL are kept.",
+      "To preview a retention policy: guacamole backup set --keep 14d --dry-run",
     );
   const answer =
     raft.leaderId === null
@@ -91,7 +91,7 @@ async function askLeader(
       detail:
         raft.leaderId === null || answer?.ok !== false
           ? "There is no Raft leader, and nothing is removed without one."
-          : `The Raft leader ${memberName(state, raft.leaderId)} has not answered: ${answer.error}.`,
+          : `The Raft leader ${memberName(state, raft.leaderId)} did not respond: ${answer.error}.`,
       hint: "Try again in a moment. 'guacamole events' shows what was removed.",
       headers: { "retry-after": "1" },
     });

@@ -24,9 +24,11 @@ export const fromBackupRoutes = [
     },
     async run({ ports, body, request }) {
       if (body.drill === true && body.confirm === true)
-        throw invalidInput("drill and confirm exclude each other: a drill replaces no cluster.");
+        throw invalidInput(
+          "drill and confirm cannot be combined: a drill does not replace the original cluster.",
+        );
       if (body.archiveDirectory !== undefined && body.restoreCommand !== undefined)
-        throw invalidInput("A recovery has one archive: archiveDirectory or restoreCommand.");
+        throw invalidInput("Give either archiveDirectory or restoreCommand, not both.");
       if (body.archiveDirectory !== undefined)
         archiveDirectoryFrom("archiveDirectory", body.archiveDirectory);
       const aim = aimOf(body.to === undefined ? { latest: true } : { to: body.to }, ports.clock.wallMs());
@@ -45,7 +47,7 @@ export const fromBackupRoutes = [
       if (shown !== null) return shown;
       throw notFound(
         "operation-unknown",
-        "No recovery from a backup was begun since guacamole started on this host.",
+        "No recovery from a backup has been started since guacamole started on this host.",
         "Run 'guacamole recover from-backup' again.",
       );
     },

@@ -43,15 +43,15 @@ export async function planRestore(
   body: Body,
 ): Promise<{ readonly member: Member; readonly restore: RestoreRequest }> {
   const snapshot = readSnapshot(ports);
-  refuseWhileFollowing(snapshot, "whose data could go back");
+  refuseWhileFollowing(snapshot, "to restore");
   const aim = aimOf(body, ports.clock.wallMs());
   const restoreCommand = granted(restoreCommandIn(snapshot.state));
   const replaced = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
   if (replaced?.givenUpTo !== undefined && body.timeline === undefined)
     throw conflict(
       "history-given-up",
-      `At ${toInstant(replaced.untilMs)} this site gave way to the other one. Of the time before, it has its own history, whose end it gave up then. Nothing was changed.`,
-      `--timeline ${replaced.timeline} restores that history all the same. For what the other site wrote meanwhile, restore there.`,
+      `The target is before ${toInstant(replaced.untilMs)}, when this site was demoted and discarded its diverged WAL. A restore here could replay that WAL. Nothing was changed.`,
+      `--timeline ${replaced.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
     );
   const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
   const standbys = await standbysFor(ports, snapshot, body.member);
@@ -79,15 +79,15 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
   throw conflict(
     "archive-behind",
     `The latest WAL is not known to be archived: ${lack}. Nothing was changed.`,
-    "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then says what is missing.",
+    "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then reports what is missing.",
   );
 }
 
 export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
   if ([to, toLsn, toName, latest].filter((each) => each !== undefined).length !== 1)
-    throw invalidInput("A restore has one target: to, toLsn, toName or latest.");
+    throw invalidInput("Give exactly one recovery target: to, toLsn, toName or latest.");
   if (from !== undefined && command !== undefined)
-    throw invalidInput("A restore has one source: from or command.");
+    throw invalidInput("Give either from or command, not both.");
   if (toName !== undefined) return { kind: "name", value: toName };
   if (toLsn !== undefined) {
     const lsn = parseLsn(toLsn);
@@ -113,7 +113,7 @@ async function standbysFor(
   name: string | undefined,
 ): Promise<readonly [Member, ...Member[]]> {
   if (name !== undefined) return [requireNoPrimary(snapshot, namedMember(snapshot.state, name))];
-  const standbys = restorableStandbys(snapshot, requireReign(snapshot, "whose data could go back"));
+  const standbys = restorableStandbys(snapshot, requireReign(snapshot, "to restore"));
   const asked = await Promise.all(
     standbys.map(async (member) => {
       const answer = await ports.ask(member.id, RESTORE, { kind: "describe-restore" });
@@ -124,7 +124,7 @@ async function standbysFor(
   if (best !== undefined) return [best, ...others];
   throw conflict(
     "member-unsuitable",
-    "No standby runs that could be restored first. Nothing was changed.",
+    "A restore begins on a standby, and no suitable standby is running. Nothing was changed.",
     "If the members' data is lost, name one that was a standby with --member. A cluster of one member needs a second one: 'guacamole member add'.",
   );
 }
@@ -134,7 +134,7 @@ export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Me
   if (state.reign?.primaryId !== member.id) return member;
   throw conflict(
     "member-is-primary",
-    `${member.name} is the primary: its data stays until another member has what is restored. Nothing was changed.`,
+    `${member.name} is the primary. A restore begins on a standby, so that the primary's data is safe until the recovery has succeeded. Nothing was changed.`,
     "Name a standby, or leave the member out.",
   );
 }
@@ -157,21 +157,21 @@ async function sourceOf(
   if (chosen !== null)
     throw conflict(
       "backup-unknown",
-      `Each backup that fits the target has damaged pages, or a rehearsal has found damage that affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
-      "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
+      `Every backup for this target has damaged pages, or is affected by damage that a restore test found; the newest is ${chosen.backup.name}. Nothing was changed.`,
+      "'guacamole status' and 'guacamole backup list' show the details. --skip-verify uses that backup anyway: check the data afterwards.",
     );
   const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(snapshot.state, each));
   const [oldest] = all;
   const known =
     oldest === undefined
-      ? `No backup of this cluster is seen by ${standbys.map((each) => each.name).join(" or ")}`
+      ? `No backup of this cluster was found on ${standbys.map((each) => each.name).join(" or ")}`
       : laterThan(expected.givenUpTimeline, all).length === 0
-        ? "No backup was made since this site took over again, and an earlier one could replay what it gave up when it gave way"
-        : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
+        ? "No backup has been taken since this site was promoted again, and an earlier one could replay the diverged WAL that it discarded when it was demoted"
+        : `No backup that leads to timeline ${expected.history?.timeline} ended before the target; the oldest backup ended at ${toInstant(oldest.endedAtMs)}`;
   const isFormer = ({ systemIdentifier = "" }: Backup) =>
     snapshot.state.formerSystems?.includes(systemIdentifier);
   const others = copies.some(({ backup }) => isFormer(backup))
-    ? ". Those of another major can be restored only into a new cluster"
+    ? ". Backups of another major version can be restored only into a new cluster"
     : "";
   const errors = listings.flatMap(({ member, answer }) =>
     answer.ok ? [] : [` (${member.name}: ${answer.error})`],
@@ -179,6 +179,6 @@ async function sourceOf(
   throw conflict(
     "backup-unknown",
     `${known}${errors.join("")}${others}. Nothing was changed.`,
-    "'guacamole backup list' shows guacamole's backups. --from names any other directory, and --command has a backup tool bring one.",
+    "'guacamole backup list' shows guacamole's backups. For another backup, give its directory with --from, or a command that fetches it with --command.",
   );
 }

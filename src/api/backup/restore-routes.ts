@@ -30,7 +30,7 @@ import { planRestore, requireNoPrimary, withArchiveEnd } from "./restore-request
 /** From this feature level on every member knows restored data. */
 const LEVEL = 5;
 const NOT_COMPARED =
-  "release 0.3.0 has recovered it, which follows the newest timeline, and does not compare the result with the request";
+  "guacamole 0.3.0 recovered this backup; that release follows the newest timeline, and does not check that the target was reached";
 
 export const restoreRoutes = [
   read("GET /v1/restore", {
@@ -105,7 +105,7 @@ export const restoreRoutes = [
         member,
         run: () =>
           askToRestore(ports, member, { kind: "forget-restore" }).then(() => describeAll(ports, true)),
-        ending: `${member.name} keeps nothing of a restore`,
+        ending: `${member.name} has no data left from a restore`,
       };
     },
     showAgain: ({ ports }) => describeAll(ports, true),
@@ -171,7 +171,7 @@ function requireLevel({ state }: ClusterSnapshot): void {
   if (state.featureLevel >= LEVEL) return;
   throw conflict(
     "feature-level-low",
-    "Some members run a release that knows no restores. Nothing was changed.",
-    "'guacamole upgrade' shows which.",
+    "Some members run a release that does not support restores. Nothing was changed.",
+    "'guacamole upgrade show' lists them.",
   );
 }

@@ -52,7 +52,7 @@ export async function checkLinkedSite(
   const speaker = reached.find(({ isLeader }) => isLeader) ?? reached[0];
   if (speaker !== undefined && (speaker.featureLevel ?? 0) < LINKED_UPGRADE_LEVEL)
     throw refused(
-      `the site ${name} has not finished its upgrade to guacamole 0.5.0, so it would not copy the new major`,
+      `the site ${name} has not finished its upgrade to guacamole 0.5.0, so it could not clone the new major version`,
       "Upgrade guacamole there first.",
     );
   // Only one member is asked, since each would have all hosts make a trial.
@@ -64,18 +64,18 @@ export async function checkLinkedSite(
     answer.ok ? [] : `${address}: ${answer.error.why}`,
   );
   const answer = answers[0]?.answer;
-  const { objections = [`it does not answer (${failures.join("; ")})`], notices = [] } =
+  const { objections = [`it is not responding (${failures.join("; ")})`], notices = [] } =
     answer?.ok === true ? answer.value : {};
   const said = objections.map(plain).join("; ");
   if (said !== "" && !isUnchecked)
     throw refused(
       `the site ${name} is not ready for PostgreSQL ${to}: ${said}`,
-      `With --clone ${name} the upgrade goes on without it: that site keeps what it has, and copies anew when it can.`,
+      `With --clone ${name} the upgrade proceeds without that site, which keeps its data and is cloned again when it is ready.`,
     );
   return [
     said === ""
       ? `the hosts of the site ${name} have PostgreSQL ${to}, with the extensions and that site's parameters`
-      : `the site ${name} may lack commits, and may not be able to copy PostgreSQL ${to}: ${said}`,
+      : `the site ${name} may lack commits, and may not be able to clone PostgreSQL ${to}: ${said}`,
     ...notices.map((notice) => `on the site ${name}, ${plain(notice)}`),
   ];
 }
@@ -84,8 +84,8 @@ export async function checkLinkedSite(
 export async function readinessForMajor(ports: ApiPorts, major: number): Promise<Partial<Readiness>> {
   const snapshot = readSnapshot(ports);
   const { state } = snapshot;
-  if (state.following?.ending !== null) return { objections: ["it does not follow this one"] };
-  if (otherData(state) !== null) return { objections: ["it has not copied the present major yet"] };
+  if (state.following?.ending !== null) return { objections: ["it is not a standby cluster of this site"] };
+  if (otherData(state) !== null) return { objections: ["it has not cloned the current major version yet"] };
   const members = dataMembers(state);
   const asked = members.filter((member) => shouldRun(member) && !isUnreachable(snapshot, member.id));
   const flaws = await Promise.all(
@@ -96,7 +96,10 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
       return answer.ok ? [] : [`on ${name}: ${answer.error}`];
     }),
   );
-  const objections = [...(streamingHead(snapshot) === null ? ["it does not stream"] : []), ...flaws.flat()];
+  const objections = [
+    ...(streamingHead(snapshot) === null ? ["it is not streaming from this site"] : []),
+    ...flaws.flat(),
+  ];
   const reset = new Set(
     leavesOf(archiveOfMajor(state, major)).flatMap(({ path, value }) =>
       value === null || value === "off" ? path.slice(-1) : [],
@@ -104,17 +107,17 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
   );
   const notices = [
     ...members.flatMap((member) =>
-      asked.includes(member) ? [] : `${member.name} is away or stopped, and its host was not checked`,
+      asked.includes(member) ? [] : `${member.name} is unreachable or stopped, so its host was not checked`,
     ),
     ...members.flatMap(({ name }) =>
       delayOf(state.spec, name) === null
         ? []
-        : `${name} is delayed, so it will stop with its older state, and wait for 'guacamole member reinit ${name}'`,
+        : `${name} is a delayed standby, so it will stop and keep its older data until you run 'guacamole member reinit ${name}'`,
     ),
     ...(reset.size === 0
       ? []
       : [
-          `these are reset when it has PostgreSQL ${major}, since they name the old major's WAL: ${[...reset].join(", ")}. Set new ones there then`,
+          `these settings will be reset with PostgreSQL ${major}, because they point to the old version's WAL: ${[...reset].join(", ")}. Set them again on that site afterwards`,
         ]),
   ];
   return { objections: objections.slice(0, CLAUSES_MAX).map(plain), notices: notices.slice(-CLAUSES_MAX) };

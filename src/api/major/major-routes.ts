@@ -81,7 +81,7 @@ export const majorRoutes = [
       if (wayBackHere(state) !== null)
         throw conflict(
           "following",
-          `This site is the way back of ${state.link?.other?.name}, and only that site ends it. Nothing was changed.`,
+          `This site keeps the old major version for a rollback of ${state.link?.other?.name}, and only that site can close the rollback window. Nothing was changed.`,
           "Run 'guacamole postgres finish' there.",
         );
       return { kind: "end-way-back", why: "an operator has ended it" };
@@ -101,8 +101,8 @@ export const majorRoutes = [
       if (wayBack == null && siteWayBack !== undefined)
         throw conflict(
           "no-way-back",
-          `No standby of this site is kept stopped, but the site ${siteWayBack.site} has PostgreSQL ${siteWayBack.major}. Nothing was changed.`,
-          `'guacamole site promote' on ${siteWayBack.site} says what would be lost, and goes back.`,
+          `No standby of this site keeps the old data for a rollback, but the site ${siteWayBack.site} still has PostgreSQL ${siteWayBack.major}. Nothing was changed.`,
+          `To roll back, run 'guacamole site promote' on ${siteWayBack.site}. It shows the data loss first.`,
         );
       if (wayBack == null) throw outcomeProblem({ ok: false, code: "no-way-back" });
       const kept = statusOf(snapshot, wayBack.memberId)?.postgres;
@@ -113,7 +113,7 @@ export const majorRoutes = [
       if (!hasData || isUnreachable(snapshot, wayBack.memberId))
         throw conflict(
           "member-unsuitable",
-          `${memberName(state, wayBack.memberId)} is not seen to have the data with which PostgreSQL ${wayBack.from} ended. Nothing was changed.`,
+          `${memberName(state, wayBack.memberId)} does not report the final data of PostgreSQL ${wayBack.from}, which a rollback needs. Nothing was changed.`,
           "'guacamole status' shows its state.",
         );
       await requireParametersFit(ports, state, wayBack);
@@ -121,8 +121,8 @@ export const majorRoutes = [
       if (body.acceptLoss !== true)
         throw conflict(
           "loss-not-accepted",
-          `This would be lost: ${lossOf(state, wayBack)}. Nothing was changed.`,
-          "'guacamole postgres rollback --accept-loss' accepts that.",
+          `A rollback would lose: ${lossOf(state, wayBack)}. Nothing was changed.`,
+          "To roll back anyway, run 'guacamole postgres rollback --accept-loss'.",
         );
       return { kind: "begin-rollback", operationId };
     },
@@ -139,10 +139,10 @@ async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBac
   const [detail, hint] =
     trial.kind === "refused"
       ? [
-          `${server} would not start with the present parameters`,
-          "'guacamole config reset NAME' takes one back.",
+          `${server} would not start with the current parameters`,
+          "Reset the parameter with 'guacamole config reset NAME'.",
         ]
-      : [`It is not known whether ${server} starts with the present parameters`, "Try again."];
+      : [`It is not known whether ${server} starts with the current parameters`, "Try again."];
   throw conflict("member-unsuitable", `${detail}: ${trial.why}. Nothing was changed.`, hint);
 }
 

@@ -29,8 +29,8 @@ export function planUpgrade(
   if (site != null && state.following != null)
     throw conflict(
       "following",
-      `This site follows ${site.name}, and an upgrade begins on the site that accepts writes. Nothing was changed.`,
-      `Run 'guacamole postgres upgrade --to MAJOR' there (${site.apiAddresses.join(", ")}). This site then copies the new major by itself.`,
+      `This site is a standby cluster of ${site.name}, and an upgrade must start on the primary site. Nothing was changed.`,
+      `Run 'guacamole postgres upgrade --to MAJOR' there (${site.apiAddresses.join(", ")}). This site then clones the new major version automatically.`,
     );
   const reign = requireReign(snapshot, "to upgrade");
   if (state.wayBack != null || wayBackThere(state) !== null)
@@ -96,18 +96,18 @@ function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | n
     if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))
       throw invalidField(
         "archiveCommand",
-        "is needed, unless you reset archive_command: with archive_mode on, two majors would mix",
+        "is needed, unless you reset archive_command: otherwise the WAL of two major versions would mix in one archive",
       );
     return null;
   }
   if (archiveCommand === undefined) throw invalidField("archiveCommand", "is needed with restoreCommand");
   if (restoreCommand === undefined)
-    throw invalidField(
-      "restoreCommand",
-      "is needed: with it the checks see whether the new archive is empty",
-    );
+    throw invalidField("restoreCommand", "is needed to check whether the new archive is empty");
   if (archiveCommand === cluster["archive_command"] || restoreCommand === cluster["restore_command"])
-    throw invalidField("archiveCommand", "and restoreCommand must name another place than the present ones");
+    throw invalidField(
+      "archiveCommand",
+      "and restoreCommand must point to a different archive than the current ones",
+    );
   if (namesOf(others).includes("archive_command"))
     throw invalidField(
       "archiveCommand",

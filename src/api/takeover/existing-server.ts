@@ -46,7 +46,7 @@ export async function lookAtHosts(
   const silent = answers.flatMap(({ other, answer }) =>
     answer.ok
       ? []
-      : [`${other.name} does not say what is on its host: ${answer.error}. Repair or remove it.`],
+      : [`${other.name} does not report what is on its host: ${answer.error}. Repair or remove that member.`],
   );
   const primary = hostOf(member, own.value);
   return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };

@@ -44,7 +44,7 @@ async function look(ports: ApiPorts): Promise<Completion> {
   const { state } = readSnapshot(ports);
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   if (state.initialization?.options.isExisting !== true || primary === undefined)
-    throw refused("this cluster has taken no PostgreSQL over.");
+    throw refused("this cluster was not created with 'guacamole adopt'.");
   const { takeover, silent } = await lookAtHosts(ports, primary, {});
   const plan = planCompletion(takeover);
   return { ...plan, obstacles: [...silent, ...plan.obstacles] };

@@ -19,7 +19,7 @@ const POLL_MS = 500;
 /** The primary may have to write a checkpoint first. */
 const BEGIN_DEADLINE_MS = 70_000;
 const OTHER_MAJOR =
-  "Backups of another major cannot be restored into this cluster, and the retention leaves them. Remove them and their WAL when you do not need them.";
+  "Backups of another major version cannot be restored into this cluster, and the retention does not remove them. Remove them and their WAL when you no longer need them.";
 
 /** `guacamole backup` */
 export function backupCommand(ports: CliPorts) {
@@ -81,7 +81,7 @@ async function untilMade(
   let backups: BackupsDocument = begun;
   while (backups.running.some((each) => each.name === name)) {
     if (!(await pause(ports, POLL_MS)))
-      throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
+      throw new CliError(EXIT.unknown, "The backup is still running.", "'guacamole backup list' shows it.");
     backups = await client.get("/v1/backups");
   }
   // pgBackRest names a backup at its end.
@@ -122,7 +122,7 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
       isOfOtherMajor === true ? `${type}, other major` : type,
       endedAt,
       renderBytes(bytes),
-      failedRehearsal == null ? (isVerified ? "yes" : "no") : "rehearsal failed",
+      failedRehearsal == null ? (isVerified ? "yes" : "no") : "restore test failed",
       stateKeys.length === 0 ? "no" : stateKeys.join(", "),
       path,
     ],
@@ -130,7 +130,7 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
   const notes = [
     renderRestorable(known),
     ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR] : []),
-    ...running.map(({ member, name }) => `${member} is making ${name}.`),
+    ...running.map(({ member, name }) => `${member} is taking the backup ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];
   const table =

@@ -26,7 +26,9 @@ export async function expireAtOnce(client: Client): Promise<readonly string[]> {
     return [];
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    return [`The removal may wait for a day, or for 'guacamole backup expire': ${error.message}`];
+    return [
+      `Expired backups may not be removed for a day, unless you run 'guacamole backup expire': ${error.message}`,
+    ];
   }
 }
 
@@ -52,7 +54,11 @@ export function expireCommand(ports: CliPorts) {
       let after = await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
       while (isUnderWay(after)) {
         if (!(await pause(ports, POLL_MS)))
-          throw new CliError(EXIT.unknown, "The removal goes on.", "'guacamole events' shows its end.");
+          throw new CliError(
+            EXIT.unknown,
+            "The removal is still running.",
+            "'guacamole events' shows when it has finished.",
+          );
         after = await look();
       }
       // What a host does not list because it does not answer is not known to be gone.
@@ -62,12 +68,16 @@ export function expireCommand(ports: CliPorts) {
       printResult(ports, options.output, { ...after, removed }, renderExpiry);
       const [failure] = after.failures;
       if (failure !== undefined)
-        throw new CliError(EXIT.failed, `Not all is removed: ${failure.why}.`, failure.remedy);
+        throw new CliError(
+          EXIT.failed,
+          `Some expired backups or WAL were not removed: ${failure.why}.`,
+          failure.remedy,
+        );
       if (!after.isComplete || after.backups.some(({ stays }) => AWAITED.includes(stays?.reason)))
         throw new CliError(
           EXIT.failed,
-          "Not all is removed yet.",
-          "The rest goes by itself once nothing holds it back.",
+          "Some expired backups or WAL are not removed yet.",
+          "They are removed automatically once nothing blocks that.",
         );
     });
 }
@@ -87,7 +97,7 @@ export function renderExpiry(expiry: ExpiryDocument & { readonly removed?: reado
     name,
     type,
     endedAt,
-    stays === null ? "goes" : `stays: ${stays.why}`,
+    stays === null ? "expired" : `kept: ${stays.why}`,
   ]);
   const lines = [
     ...(removed.length === 0 ? [] : [`Removed: ${removed.join(", ")}.`]),
@@ -95,10 +105,10 @@ export function renderExpiry(expiry: ExpiryDocument & { readonly removed?: reado
       ? "No backup is listed."
       : renderTable(["backup", "type", "ended", "retention"], rows).trimEnd(),
     walFrom === null
-      ? "All WAL stays."
-      : `WAL stays from ${walFrom} on${hasOldWal ? "; older WAL goes" : ""}.`,
+      ? "All WAL is kept."
+      : `WAL is kept from ${walFrom} on${hasOldWal ? "; older WAL is expired" : ""}.`,
     ...(isRunning ? ["A removal is running."] : []),
-    ...holds.map(({ why, remedy }) => `Held back: ${why}. ${remedy}`),
+    ...holds.map(({ why, remedy }) => `Not removed yet: ${why}. ${remedy}`),
     ...failures.map(({ why, remedy }) => `Failed: ${why}. ${remedy}`),
   ];
   return `${lines.join("\n")}\n`;

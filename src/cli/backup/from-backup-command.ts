@@ -76,7 +76,7 @@ export function fromBackupCommand(ports: CliPorts) {
       if (targets.some(({ kind }) => kind !== "unix"))
         throw new CliError(
           EXIT.usage,
-          "the key is not sent over the network",
+          "this command works only through the local socket, because the key must not cross the network",
           "Run this on the new host itself, without an endpoint.",
         );
       const client = await openClient(ports, options);
@@ -116,12 +116,12 @@ export function fromBackupCommand(ports: CliPorts) {
 async function requireMeant(ports: CliPorts, question: string): Promise<void> {
   // A pipe has the key, and no answer.
   if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, question);
-  const typed = await ports.readLine(`${question}\nGo on, and write to that archive? [y/N] `);
+  const typed = await ports.readLine(`${question}\nContinue, and write to that archive? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return;
   throw new CliError(
     EXIT.refused,
-    "No cluster was made. The recovered data waits.",
-    "For a drill, run the same command with --drill. To give up, restart guacamole here.",
+    "No cluster was created. The recovered data is kept.",
+    "For a drill, run the same command with --drill. To abandon the recovery, restart guacamole here.",
   );
 }
 
@@ -139,15 +139,15 @@ async function untilMade(
         if (!(error instanceof CliError)) throw error;
         throw new CliError(
           EXIT.unknown,
-          `The recovery can no longer be followed: ${error.message}`,
-          `When guacamole runs here: ${AGAIN}`,
+          `The progress of the recovery can no longer be read: ${error.message}`,
+          `Check that guacamole is running on this host. ${AGAIN}`,
         );
       });
     if (result !== null) return result;
     if (question !== undefined) await answer(question);
     if (failure !== null) {
       const said = failure.output.split("\n").filter((line) => line.trim() !== "");
-      const lines = said.map((line) => `the command said: ${line}`);
+      const lines = said.map((line) => `command output: ${line}`);
       throw new CliError(EXIT.failed, failure.message, failure.hint, null, lines);
     }
     const nowMs = ports.clock.nowMs();
@@ -157,19 +157,19 @@ async function untilMade(
       shown = { progress, atMs: nowMs };
     }
     if (!(await pause(ports, POLL_MS)))
-      throw new CliError(EXIT.unknown, "The recovery goes on, but this command no longer follows it.", AGAIN);
+      throw new CliError(EXIT.unknown, "The recovery continues in the background.", AGAIN);
   }
 }
 
 function renderNewCluster(made: NewClusterDocument & { readonly joinCommands: readonly string[] }): string {
   const joining = made.joinsByItself
-    ? ['The other hosts join by themselves (init = "auto").']
+    ? ['The other hosts join automatically (init = "auto").']
     : [
-        `Its members were ${made.formerMembers.join(", ")}. On each further host, start guacamole and run a command of 'guacamole member add'${made.joinCommands.length === 0 ? "." : ", such as one of these:"}`,
+        `The former members were ${made.formerMembers.join(", ")}. On each other host, start guacamole and run the join command that 'guacamole member add' prints${made.joinCommands.length === 0 ? "." : ", such as one of these:"}`,
         ...made.joinCommands.map((command) => `  ${command}`),
       ];
   return renderLines([
-    `${made.isDrill === true ? `A drill of '${made.cluster}' runs` : `The cluster '${made.cluster}' is back`}: ${made.member} is primary, and accepts writes.`,
+    `${made.isDrill === true ? `A drill of '${made.cluster}' is running` : `The cluster '${made.cluster}' is recovered`}: ${made.member} is primary, and accepts writes.`,
     "",
     `  backup   ${made.backup}`,
     `  data     up to ${made.endLsn}, along timeline ${made.timeline}: ${made.reached}`,

@@ -54,14 +54,14 @@ function createCommand(ports: CliPorts) {
     .action(async (file, options) => {
       const { publicKeyFile } = options;
       if (file === "-" || publicKeyFile === "-")
-        throw new CliError(EXIT.usage, "the key is written only to a file: name one");
+        throw new CliError(EXIT.usage, "give a file name: the secret key is not written to standard output");
       if (publicKeyFile !== undefined) {
         const publicKey = await writeKeyPair(file, publicKeyFile);
         const id = keyIdOf(publicKey);
         return printResult(ports, options.output, { id, publicKey, file }, () =>
           renderLines([
-            `${file} has the secret key ${id}. Keep it away from the hosts and the backups: it cannot be made again.`,
-            `No cluster has it yet. ${publicKeyFile} has the public key, for backups.publicKeys of a spec.`,
+            `${file} has the secret key ${id}. Keep it away from the hosts and the backups: it cannot be recreated.`,
+            `No cluster uses this key yet. ${publicKeyFile} has the public key, for backups.publicKeys of a spec.`,
           ]),
         );
       }
@@ -80,8 +80,8 @@ function createCommand(ports: CliPorts) {
       });
       printResult(ports, options.output, { id, publicKey, file }, () =>
         renderLines([
-          `${file} has the secret key ${id}. Move it away from the hosts and the backups: it cannot be made again.`,
-          "Only backups from now on have the cluster state for this key: 'guacamole backup create' makes one.",
+          `${file} has the secret key ${id}. Move it away from the hosts and the backups: it cannot be recreated.`,
+          "This key decrypts the cluster state only in future backups. Take one with 'guacamole backup create'.",
           "If you keep the spec in a file, add this to backups.publicKeys there:",
           `  ${publicKey}`,
         ]),
@@ -116,7 +116,12 @@ function checkCommand(ports: CliPorts) {
           "'guacamole backup key list' shows the keys. If the spec has this one, run 'guacamole backup create'.",
         );
       const fit = { id, backup: newest.name };
-      printResult(ports, options.output, fit, () => `The key ${id} is intact, and fits ${newest.name}.\n`);
+      printResult(
+        ports,
+        options.output,
+        fit,
+        () => `The key ${id} is intact, and matches the backup ${newest.name}.\n`,
+      );
     });
 }
 
@@ -165,12 +170,14 @@ function renderUse({ keys, problems }: KeyUse): string {
       stranded.length === 0
         ? []
         : [
-            `Keep the file of ${id}: no key of the spec opens ${stranded.length} of its backups, the newest of them ${stranded.at(-1)}.`,
+            `Keep the file of ${id}: no key in the spec can decrypt ${stranded.length} of its backups. The newest of them is ${stranded.at(-1)}.`,
           ],
     ),
     ...(keys.some(({ isInSpec }) => isInSpec)
       ? []
-      : ["The spec has no key, so new backups lack the cluster state: 'guacamole backup key create FILE'."]),
+      : [
+          "The spec has no key, so new backups do not include the cluster state. Run 'guacamole backup key create FILE'.",
+        ]),
     ...problems,
   ];
   const table = rows.length === 0 ? "" : renderTable(["key", "in spec", "backups", "newest"], rows);

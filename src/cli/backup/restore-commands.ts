@@ -18,7 +18,7 @@ const WRITE_DEADLINE_MS = 200_000;
 const PROGRESS_MS = 5_000;
 const SILENCE_MS_MAX = 60_000;
 const NO_SECOND_QUESTION =
-  "That happens as soon as the backup is recovered. To look at the result first, use --only-recover.";
+  "That happens as soon as the backup is recovered. To check the result first, use --only-recover.";
 const LOSS =
   "Everything committed after that is lost, in all databases. Every session ends, and writes wait until another member is cloned.";
 
@@ -81,7 +81,7 @@ function beginCommand(ports: CliPorts) {
       // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
       if (adopts && !isWatched(ports, options)) ports.terminal.err(`${words}\n`);
       if (from === undefined && begun.backup !== undefined)
-        printProgress(ports, `${begun.member} restores ${begun.backup}`);
+        printProgress(ports, `${begun.member} is restoring ${begun.backup}`);
       const ready = await untilRecovered(ports, client, begun);
       printRecovered(ports, ready);
       if (adopts) await adopt(ports, client, ready.member);
@@ -107,7 +107,7 @@ function adoptCommand(ports: CliPorts) {
       else
         printProgress(
           ports,
-          `${member} has no recovered backup. This is about the data in its data directory, if that is unknown or restored`,
+          `${member} has no recovered backup. The contents of its data directory will be used, if they were restored or replaced by hand`,
         );
       const isWaiting = ready?.phase === "ready" || ready?.phase === "in-place";
       const to = isWaiting ? /^time (.+)/.exec(ready.target)?.[1] : undefined;
@@ -164,7 +164,7 @@ function forgetCommand(ports: CliPorts) {
       await askFirst(
         ports,
         options,
-        `This removes the data that ${member} had before the restore, for good.`,
+        `This permanently removes the data that ${member} had before the restore.`,
       );
       const left = await client.delete("/v1/restore/:member", {
         params: { member },
@@ -173,7 +173,7 @@ function forgetCommand(ports: CliPorts) {
       printResult(ports, options.output, left, (restores) =>
         restores.some((each) => each.member === member)
           ? renderRestores(restores)
-          : `Whatever ${member} had kept from a restore is removed. The data in use is unchanged.\n`,
+          : `Any data that ${member} had kept from a restore is removed. The data in use is unchanged.\n`,
       );
     });
 }
@@ -194,7 +194,7 @@ async function untilRecovered(
       return restore;
     const nowMs = ports.clock.nowMs();
     if (restore !== undefined) heardAtMs = nowMs;
-    const { phase = "does not answer, or has no such restore any more", progress } = restore ?? {};
+    const { phase = "not responding, or the restore no longer exists", progress } = restore ?? {};
     const line = `${member}: ${phase}${progress === undefined ? "" : ` (${progress})`}`;
     if (nowMs - heardAtMs > SILENCE_MS_MAX)
       throw new CliError(
@@ -210,7 +210,7 @@ async function untilRecovered(
       throw new CliError(
         EXIT.unknown,
         "The backup is still being recovered; the cluster is unchanged.",
-        `'guacamole restore status' shows the result, and 'guacamole restore forget ${member}' ends it.`,
+        `'guacamole restore status' shows the result, and 'guacamole restore forget ${member}' cancels it.`,
       );
   }
 }
@@ -226,11 +226,11 @@ function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliErr
 }
 
 function saidIn(output: string | undefined): readonly string[] {
-  return (output?.trim().split("\n") ?? []).map((line) => `the command said: ${line}`);
+  return (output?.trim().split("\n") ?? []).map((line) => `command output: ${line}`);
 }
 
 const ONE_COPY =
-  "Until another member is cloned it alone has the restored data: 'guacamole operation list' shows when the restore is safe.";
+  "It has the only copy of the restored data until another member is cloned: 'guacamole operation list' shows when that is done.";
 
 /** @param formerEpoch the member that is asked may not know yet that it has ended. */
 async function untilWritable(
@@ -250,7 +250,7 @@ async function untilWritable(
         : undefined;
     if (primary === member) {
       if (isKnown && cluster.reign?.cohort.k === 0 && cluster.members.length > 1)
-        printProgress(ports, `${member} takes writes. ${ONE_COPY}`);
+        printProgress(ports, `${member} accepts writes. ${ONE_COPY}`);
       return;
     }
     if (primary !== undefined)
@@ -267,8 +267,8 @@ async function untilWritable(
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
-        "The restored data is becoming the cluster's, but this command no longer follows it.",
-        "'guacamole status' shows it.",
+        "The cluster continues to switch to the restored data in the background.",
+        "'guacamole status' shows the progress.",
       );
   }
 }

@@ -44,23 +44,23 @@ function renderMajor({ members, upgrade, wayBack, siteWayBack }: MajorDocument):
   return renderLines([
     ...groups.map(
       ([major, all]) =>
-        `${major === null ? "Not known" : `PostgreSQL ${major}`}: ${all.map(({ name }) => name).join(", ")}`,
+        `${major === null ? "Version unknown" : `PostgreSQL ${major}`}: ${all.map(({ name }) => name).join(", ")}`,
     ),
     ...(upgrade === null
       ? []
       : [
-          `From ${upgrade.from} to ${upgrade.to}: ${upgrade.phase} ('guacamole operation show ${upgrade.operationId}').`,
+          `Changing from PostgreSQL ${upgrade.from} to ${upgrade.to}: ${upgrade.phase} ('guacamole operation show ${upgrade.operationId}').`,
         ]),
     ...(wayBack === null
       ? []
       : [
-          `${wayBack.member} stays stopped as the way back to PostgreSQL ${wayBack.major}, until ${wayBack.until} or 'guacamole postgres finish'.`,
+          `${wayBack.member} stays stopped for a rollback to PostgreSQL ${wayBack.major}, until ${wayBack.until} or 'guacamole postgres finish'.`,
           `'guacamole postgres rollback' would lose ${wayBack.wouldLose}.`,
         ]),
     ...(siteWayBack === undefined
       ? []
       : [
-          `The site ${siteWayBack.site} keeps PostgreSQL ${siteWayBack.major} as a way back, until ${siteWayBack.until} or 'guacamole postgres finish'. 'guacamole site promote --dry-run' there says what would be lost.`,
+          `The site ${siteWayBack.site} keeps PostgreSQL ${siteWayBack.major} for a rollback, until ${siteWayBack.until} or 'guacamole postgres finish'. 'guacamole site promote --dry-run' there shows the data loss.`,
         ]),
   ]);
 }
@@ -72,7 +72,7 @@ function upgradeCommand(ports: CliPorts) {
       "Upgrades the cluster with pg_upgrade. Every host runs its checks first, while the cluster keeps serving. Writes then pause while pg_upgrade runs on the primary and the standbys link their own files. Until the cluster has switched to the new data, any failure is rolled back automatically. The new major version must be installed on every host.",
     )
     .requiredOption("--to <major>", "the new major version", wholeNumber)
-    .option("--dry-run", "only run the checks and show the impact (price)")
+    .option("--dry-run", "only run the checks and show the impact")
     .option("--rehearse", "run the checks, upgrade a copy, and report the expected downtime")
     .option(
       "--way-back <duration>",
@@ -112,7 +112,7 @@ function upgradeCommand(ports: CliPorts) {
       await tellPrice(
         ports,
         dryRun === true || rehearse === true ? { yes: true } : options,
-        `This upgrades PostgreSQL to ${to}, once every host has passed its checks. Reads pause, too.`,
+        `This upgrades PostgreSQL to ${to}, once every host has passed its checks. Both writes and reads are unavailable during the upgrade.`,
         await readPrice(client, { change: "upgrade" }),
       );
       const body = {
@@ -136,13 +136,17 @@ function finishCommand(ports: CliPorts) {
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole postgres finish")
     .action(async (options) => {
-      await warnFirst(ports, options, "This ends the way back to the old major.");
+      await warnFirst(
+        ports,
+        options,
+        "This closes the rollback window: the upgrade can no longer be undone.",
+      );
       await askAndPrint(
         ports,
         options,
         (client) => client.post("/v1/postgres/major/finish"),
         () =>
-          "The way back has ended. 'guacamole status' shows when all that kept the old data stream again.\n",
+          "The rollback window is closed. 'guacamole status' shows when the standbys that kept the old data are streaming again.\n",
       );
     });
 }

@@ -5,7 +5,7 @@ import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 
 const UNKNOWN =
-  "pg_upgrade may run immutable functions and checks of domains as the superuser, and it is not known which roles have some. The check of --dry-run names them, and runs none";
+  "pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and it is not known which roles own any. --dry-run lists those roles without running their code";
 
 /**
  * Names the roles whose code `pg_upgrade` may run as the superuser. The check does so too, but the upgrade goes on after it at once.

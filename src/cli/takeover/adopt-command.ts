@@ -82,12 +82,12 @@ function renderAdopted(member: string, { toDo }: ExistingServerDocument): string
 const LOOK_MS = 60_000;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
-  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for some seconds`;
+  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for a few seconds`;
   if (!ports.terminal.isInteractive)
     throw new CliError(
       EXIT.usage,
       `${what}. It needs a confirmation; nothing was changed`,
-      "In a script: --yes, after --dry-run.",
+      "In a script, check with --dry-run first, then add --yes.",
     );
   ports.terminal.err(`${renderExisting(existing)}\n`);
   const typed = await ports.readLine(`${what}. Take it over? [y/N] `);

@@ -25,5 +25,5 @@ export async function completeTakeover(
     return `${shown}${isComplete ? "The takeover is complete.\n" : ""}`;
   });
   if (!isDryRun && answer.obstacles.length > 0)
-    throw new CliError(EXIT.failed, answer.obstacles.join(" "), "Mend that, and run the command again.");
+    throw new CliError(EXIT.failed, answer.obstacles.join(" "), "Fix that, and run the command again.");
 }

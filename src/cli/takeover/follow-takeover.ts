@@ -20,7 +20,7 @@ export async function followTakeover(
   } catch (error) {
     if (error instanceof CliError && toDo.length > 0) {
       const lines = toDo.map((line) => `  ${withoutControls(line)}\n`).join("");
-      ports.terminal.err(`Left for you to do, once the primary is the cluster's:\n${lines}`);
+      ports.terminal.err(`Left for you to do, once guacamole manages the primary:\n${lines}`);
     }
     throw error;
   }

@@ -29,9 +29,9 @@ export function releaseCommand(ports: CliPorts) {
 }
 
 async function confirm(ports: CliPorts): Promise<void> {
-  const what = "PostgreSQL on this host is stopped, and guacamole no longer looks after it";
+  const what = "A release stops PostgreSQL on this host, and guacamole then no longer manages it";
   if (!ports.terminal.isInteractive)
-    throw new CliError(EXIT.usage, `${what}; nothing was changed`, "In a script: --yes.");
+    throw new CliError(EXIT.usage, `${what}; nothing was changed`, "In a script, confirm with --yes.");
   const typed = await ports.readLine(`${what}. Release it? [y/N] `);
   if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }
@@ -49,8 +49,8 @@ function renderReleased({
     : "It starts as a primary.";
   return renderLines([
     debianCluster === undefined
-      ? `PostgreSQL is released. ${role} As its system user:`
-      : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} As root:`,
+      ? `PostgreSQL is released. ${role} Start it as its system user:`
+      : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} Start it as root:`,
     `  ${startCommand}`,
     ...notes,
     `guacamole's files for it are in ${keptIn}. Remove them when you do not need them.`,

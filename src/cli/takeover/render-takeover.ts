@@ -14,7 +14,7 @@ export function renderExisting(server: ExistingServerDocument): string {
     `PostgreSQL ${version}${service === null ? "" : `, started by ${service}`}`,
     `databases: ${names} (${renderBytes(bytes)})`,
     ...list("tablespaces", tablespaces),
-    ...list("extensions, whose packages all hosts need", extensions),
+    ...list("extensions (needed on every host)", extensions),
     ...list(
       "streams to",
       standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
@@ -23,17 +23,17 @@ export function renderExisting(server: ExistingServerDocument): string {
       "replication slots",
       slots.map(({ name, usedBy }) => `${name} (${usedBy === null ? "unused" : `used by ${usedBy}`})`),
     ),
-    ...(refusedWal === null ? [] : [`its archive refuses ${refusedWal}`]),
+    ...(refusedWal === null ? [] : [`archiving is failing at ${refusedWal}`]),
   ];
   return [
     renderLines(about),
     section(
-      "These settings stay:",
+      "These settings are kept:",
       server.kept.map(({ name, value }) => `${name} = ${value === "" ? "''" : value}`),
     ),
     section("The other members:", server.others),
     renderPlan(server),
-    section("The price:", server.price?.sentences ?? []),
+    section("Impact:", server.price?.sentences ?? []),
   ].join("");
 }
 
@@ -46,9 +46,9 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
     ...byMember.map(([member, those]) =>
       section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(those)),
     ),
-    section("Take note:", warnings),
+    section("Warnings:", warnings),
     section("Left for you to do:", toDo),
-    section("This is in the way:", obstacles),
+    section("These problems block the takeover:", obstacles),
   ].join("");
 }
 

@@ -19,9 +19,7 @@ export function askingAgain(ask: Ask, clock: Clock, isWanted: (calls: number) =>
       if (answer.ok || clock.nowMs() - askedMs < call.deadlineMs - EARLIER_MS) return answer;
       if (isWanted(calls)) continue;
       const seconds = Math.round((clock.nowMs() - beganMs) / 1_000);
-      return err(
-        `the host or its storage of backups has not answered for ${seconds} seconds (${answer.error})`,
-      );
+      return err(`the host or its backup storage has not responded for ${seconds} seconds (${answer.error})`);
     }
   };
 }

@@ -89,6 +89,6 @@ export function toolFields(tool: BackupTool): ToolFields {
 /** @throws {Error} if the question names none. */
 export function toolIn({ tool, directory }: ToolFields): BackupTool {
   if (tool !== undefined) return tool;
-  if (directory === undefined) throw new Error("the question names no tool for backups");
+  if (directory === undefined) throw new Error("the request names no backup tool");
   return { kind: "pg_basebackup", directory, walDirectory: null };
 }

@@ -80,7 +80,7 @@ export function standingsOf(state: Records, backups: readonly Backup[]): readonl
       backup,
       trust: TRUSTS.findLast((trust) => holds[trust]) ?? "sound",
       isRestorable: !holds.damaged && !own.some(({ isProven }) => isProven),
-      flaw: fault === undefined ? pages : `the rehearsal of ${fault.backup} has failed`,
+      flaw: fault === undefined ? pages : `the restore test of ${fault.backup} has failed`,
       failedRehearsal: own.at(-1)?.operationId ?? null,
     };
   });

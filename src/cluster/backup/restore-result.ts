@@ -32,7 +32,7 @@ export function whyWrong(expected: RestoreExpectation, result: RecoveryResult): 
   if (atMs !== undefined && lastCommitMs === null && atMs < backupAtMs)
     return "the backup began after the target, and may have later commits. Choose an earlier backup";
   if (replacedAtMs !== undefined && nextCommitMs !== null && nextCommitMs >= replacedAtMs)
-    return "the target is not on this timeline: a later restore has replaced the one that had it. Name that one with --timeline; 'guacamole events' has the timeline of each promotion";
+    return "the target is not on this timeline: it is on a timeline that a later restore abandoned. Give that timeline with --timeline; 'guacamole events' shows the timeline of each promotion";
   return whyOtherHistory(expected, result);
 }
 
@@ -45,13 +45,13 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
       history.ancestors.some((own) => own.timeline === timeline && own.endLsn !== endLsn),
     );
   if (isOther)
-    return `the archive has another server's history under the number of timeline ${history.timeline}. Move the files of that timeline out of the archive`;
+    return `the archive has another server's history file for timeline ${history.timeline}. Move the files of that timeline out of the archive`;
   // Where a timeline's first file is missing, PostgreSQL reads on in its parent's.
   const timeline = result.endWal === null ? result.backupTimeline : timelineOfWal(result.endWal);
   const position = { timeline, lsn: end.endLsn };
   return isOnHistory(position, history)
     ? null
-    : `recovery ended at ${formatPosition(position)}, which timeline ${history.timeline} had left before. The archive lacks the first WAL file after that fork`;
+    : `recovery ended at ${formatPosition(position)}, past the point where timeline ${history.timeline} branched off. The archive lacks the first WAL file after that timeline switch`;
 }
 
 /** What recovery did not reach. To PostgreSQL a `restore_command` that fails is the end of the archive. Null: it reached all. */
@@ -63,12 +63,12 @@ export function whyShort(
   const got = `restore_command ${highestWal === null ? "returned no WAL" : `returned WAL up to ${highestWal}`}`;
   if (!hasReachedTarget) return `${got}, and the target was not reached`;
   if (typeof lastWal === "string" && backupWal <= lastWal && (highestWal ?? "") < lastWal)
-    return `${got}, but the archive has all up to ${lastWal}`;
+    return `${got}, but the archive has all WAL up to ${lastWal}`;
   // A file that is returned may be damaged, and members may have more than the archive.
   const replayedLsn = result.ancestors.at(-1)?.endLsn ?? LSN_ZERO;
   if (endLsn !== undefined && replayedLsn < endLsn)
     return `${got}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;
-  if (isEndUnknown === true) return `${got}, and no primary could say where the cluster's WAL ends`;
+  if (isEndUnknown === true) return `${got}, and no primary could report where the cluster's WAL ends`;
   return lastWal === null && endLsn === undefined
     ? `${got}, and no member knows where the archive ends`
     : null;

@@ -19,7 +19,7 @@ export function compareMembers(
   for (const { name, hasChecksums, build = {} } of standbys) {
     if (hasChecksums === false && primary.hasChecksums === true)
       objections.push(
-        `${name} has no data checksums and ${primary.name} has, so it could not read its tables afterwards. Run pg_checksums --enable on it, or give it a new copy with --clone ${name}`,
+        `${name} has no data checksums but ${primary.name} does, so ${name} could not read its tables after the upgrade. Run pg_checksums --enable on it, or have it cloned again with --clone ${name}`,
       );
     else if (hasChecksums === true && primary.hasChecksums === false)
       notes.push(`${name} loses its data checksums, since ${primary.name} has none`);
@@ -39,9 +39,11 @@ export function compareMembers(
   const untried = [primary, ...standbys].filter(({ build }) => build === undefined).map(({ name }) => name);
   if (untried.length > 0)
     notes.push(
-      `on ${untried.join(", ")} a supervisor of an earlier release has not tried the standbys' step, nor told its build of PostgreSQL ${to}`,
+      `on ${untried.join(", ")} a supervisor of an earlier release of guacamole is running, so relinking the standbys' files was not tested, and the build of PostgreSQL ${to} was not compared`,
     );
   if (primary.build === undefined)
-    notes.push(`that of ${primary.name} has not tried the schema either, so pg_upgrade may still refuse it`);
+    notes.push(
+      `the supervisor of ${primary.name} has not tested the schema either, so pg_upgrade may still refuse it`,
+    );
   return { objections, notes };
 }

@@ -20,9 +20,9 @@ export function objectionsTo(plan: UpgradePlan, surveyed: Surveyed): readonly st
 
 function* aboutArchive({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
   if (facts.archive === "fixed")
-    yield "WAL is archived by archive_library or by a command of ALTER SYSTEM, which an upgrade cannot point at a new archive. Archive with 'guacamole backup set --archive-dir' or 'guacamole config set archive_command=…' first";
+    yield "WAL is archived by archive_library or by an archive_command set with ALTER SYSTEM, which an upgrade cannot point at a new archive. Archive with 'guacamole backup set --archive-dir' or 'guacamole config set archive_command=…' first";
   if (facts.archive === "command" && archive === undefined)
-    yield `the WAL files of PostgreSQL ${to} have names that the archive has already. Make an empty place for them, and name it with --archive-dir, or with --archive-command and --restore-command`;
+    yield `the WAL files of PostgreSQL ${to} would collide with those in the current archive. Create an empty archive for them, and give it with --archive-dir, or with --archive-command and --restore-command`;
 }
 
 function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
@@ -32,7 +32,7 @@ function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
   if (plan.from < KEEPS_REPLICATION_FROM) return;
   for (const { name, isActive, lagBytes } of surveyed.primary.slots) {
     if (!isActive)
-      yield `no consumer reads the logical slot ${name}, and it must have received all changes. Start it, or drop the slot`;
+      yield `no consumer reads the logical slot ${name}, but pg_upgrade needs all its changes to be consumed. Start the consumer, or drop the slot`;
     else if (lagBytes > LAG_BYTES_MAX)
       yield `the consumer of the logical slot ${name} is ${renderBytes(lagBytes)} behind. Wait until it has caught up`;
   }
@@ -61,5 +61,5 @@ export function notKept(
   ];
   return parts.length === 0
     ? null
-    : `from PostgreSQL ${from} pg_upgrade does not keep ${parts.join(", nor ")}, so these need a new copy afterwards`;
+    : `from PostgreSQL ${from} pg_upgrade does not keep ${parts.join(", nor ")}, so these must be resynchronized afterwards`;
 }

@@ -143,5 +143,5 @@ export function rehearserOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
 
 /** @param authors roles that are no superusers, and have such code. */
 export function codeNote(authors: readonly string[]): string {
-  return `pg_upgrade may run immutable functions and checks of domains as the superuser, and the roles ${authors.join(", ")} have some. Read their definitions first, unless you trust these roles with this host`;
+  return `pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and the roles ${authors.join(", ")} own some. Read their definitions first, unless you trust these roles with this host`;
 }

@@ -48,17 +48,17 @@ export function planCertificates(takeover: Takeover): PlanPart {
       ...(placeholders.length === 0
         ? []
         : [
-            `PostgreSQL on ${placeholders.map(({ member }) => member.name).join(", ")} shows a certificate of the cluster's CA instead of Debian's snakeoil one. Clients that verify the server by that one are locked out: give them 'guacamole certificates ca'.`,
+            `PostgreSQL on ${placeholders.map(({ member }) => member.name).join(", ")} will present a certificate from the cluster's CA instead of Debian's snakeoil certificate. Clients that verify the old one will be locked out: give them the CA that 'guacamole certificates ca' prints.`,
           ]),
       ...(showing === ""
         ? []
         : [
-            `PostgreSQL on ${showing} shows your certificate: clients that verify it need your CA, and are locked out with that of 'guacamole certificates ca'.`,
+            `PostgreSQL on ${showing} will present your own certificate: clients that verify it need your CA, not the one from 'guacamole certificates ca'.`,
           ]),
       ...(trusting === "" && (rules.length === 0 || takeover.primary.facts.tls.former?.caFile == null)
         ? []
         : [
-            `The CAs in client-ca-file can sign for every role with a 'cert' rule, superusers too${roles === "" ? "" : ` (rules that ask for a certificate: ${roles})`}. They cannot sign for members, which need a password besides.`,
+            `The CAs in client-ca-file can sign for every role with a 'cert' rule, superusers too${roles === "" ? "" : ` (rules that ask for a certificate: ${roles})`}. They cannot sign for members, which also need a password.`,
           ]),
     ],
     obstacles: parts.flatMap(({ obstacles = [] }) => obstacles),
@@ -103,7 +103,7 @@ function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: 
   };
   const effects = [
     ...(lacks.certificate ? ["clients that verify the server's certificate would be locked out"] : []),
-    ...(lacks.authorities ? ["clients that show a certificate of your CA would be locked out"] : []),
+    ...(lacks.authorities ? ["clients that present a certificate from your CA would be locked out"] : []),
     ...(lacks.revocations && !lacks.authorities
       ? ["certificates that your CA has revoked would be accepted"]
       : []),
@@ -123,7 +123,7 @@ function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: 
       ...(shown === null || shown.issuer === former.issuer || showsPlaceholder(former)
         ? []
         : [
-            `The certificate-file of ${name} is of ${shown.issuer}, and the former certificate ${former.issuer === null ? "cannot be read" : `of ${former.issuer}`}: clients that do not trust the new issuer are locked out.`,
+            `The certificate-file of ${name} was issued by ${shown.issuer}, and the former certificate ${former.issuer === null ? "cannot be read" : `by ${former.issuer}`}: clients that do not trust the new issuer are locked out.`,
           ]),
       ...(lacks.authorities || untrusted?.length === 0
         ? []
@@ -165,12 +165,14 @@ function wayOut(
     ...(state.featureLevel < FEATURE_LEVEL_OF_OWN_TLS ? ["Run 'guacamole upgrade finish' first."] : []),
     ...(isOwn
       ? []
-      : [`Put such files as ${primary.member.name} has on that host, with a certificate for its names.`]),
+      : [
+          `Give that host the same kinds of TLS files as ${primary.member.name}, with a certificate for its own host names.`,
+        ]),
     ...(isOwn && moved.length > 0
       ? [`Copy ${moved.join(", ")} out of the data directory, which a clone replaces.`]
       : []),
     ...(lacks.revocations && former.crlDirectory !== null
-      ? [`Join the lists in ${former.crlDirectory} into the one file.`]
+      ? [`Concatenate the revocation lists in ${former.crlDirectory} into one file.`]
       : []),
     ...(lacks.certificate && hasPassphrase ? ["The key must have no passphrase."] : []),
     "Add this under [postgres] in its guacamole.toml, and restart guacamole there (if it is there already, 'guacamole status' says why it is not used):",
@@ -187,7 +189,7 @@ function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly Pl
   const hasLists = trusts
     ? hasClientRevocations
     : (state.roleCertificates ?? []).some(({ revoked }) => revoked !== undefined);
-  const noLists = "client-crl-file names the lists of your CAs";
+  const noLists = "revocation lists of your own CAs are set with client-crl-file";
   const after: readonly (readonly [TlsParameter, string, string])[] = [
     ["ssl", "on", "members replicate over TLS, and clients may use it"],
     [
@@ -204,7 +206,7 @@ function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly Pl
     [
       "ssl_crl_file",
       hasLists ? places.revocations : "",
-      hasClientRevocations ? "the cluster's list, and those of client-crl-file" : noLists,
+      hasClientRevocations ? "the cluster's revocation list, and those of client-crl-file" : noLists,
     ],
     ["ssl_crl_dir", "", noLists],
   ];

@@ -102,7 +102,7 @@ function limitedSlots({ server, state }: Takeover): readonly string[] {
   return isSaid || server.slots.every((slot) => isMemberSlot(slot.name))
     ? []
     : [
-        `Since the takeover PostgreSQL gives up a replication slot that is 4 GB behind. To have no limit, as before: 'guacamole config set ${name}=-1'.`,
+        `Since the takeover PostgreSQL invalidates a replication slot that is 4 GB behind. To have no limit, as before: 'guacamole config set ${name}=-1'.`,
       ];
 }
 
@@ -115,7 +115,7 @@ function intoSpec(member: string | null, parameters: Parameters = {}): readonly 
     why:
       name === USED_BY_GUACAMOLE
         ? "it was never used; guacamole runs it when a member needs WAL from the archive"
-        : "the value stays; 'guacamole config set' changes it, and ALTER SYSTEM of it is undone",
+        : "the value stays; 'guacamole config set' changes it, and changes with ALTER SYSTEM are reverted",
   }));
 }
 

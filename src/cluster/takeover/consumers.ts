@@ -20,7 +20,7 @@ import { FORMER_SLOTS_LEVEL, ownersOf } from "./slots.ts";
 /** It comes after the part that puts the parameters into the spec. */
 export function planConsumers(takeover: Takeover): PlanPart {
   const facts = takeover.primary.facts.slots;
-  if (facts === null) return { obstacles: ["Its replication slots were not read. Try again."] };
+  if (facts === null) return { obstacles: ["The server's replication slots could not be read. Try again."] };
   const copies = facts.settings.wal_level === "logical" && whyNoCopies(takeover.server.version) === null;
   return sumOf([
     { changes: changedSettings(takeover, copies) },
@@ -37,7 +37,7 @@ function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedC
     ? "standbys copy the logical slots that have failover = true"
     : "guacamole uses it only with wal_level = logical, on PostgreSQL 17.10, 18.4 and newer";
   const owned = {
-    primary_slot_name: copies ? "a slot of guacamole's, on a standby" : "",
+    primary_slot_name: copies ? "a slot managed by guacamole, on a standby" : "",
     sync_replication_slots: copies ? "on, on a standby" : "off",
     synchronized_standby_slots: copies
       ? "the slots of the standbys that commits wait for; none with async"
@@ -132,7 +132,7 @@ function ofCascades(takeover: Takeover): PlanPart {
   return {
     warnings: notFollowingPrimary(takeover, "promotable").map(
       (name) =>
-        `${name} gets no copies of logical slots while it follows a standby: if it becomes primary, their consumers have to copy everything anew. To have it follow the primary, afterwards: 'guacamole topology set --upstream ${name}=primary'`,
+        `${name} gets no copies of logical slots while it follows a standby: if it becomes primary, their consumers must resynchronize from scratch. To make it stream from the primary, run this after the takeover: 'guacamole topology set --upstream ${name}=primary'`,
     ),
   };
 }
@@ -171,7 +171,7 @@ function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCo
   const isKept = copies && isFailover;
   const never = whyNoCopies(takeover.server.version);
   const why = never ?? "it lacks failover = true";
-  const lost = `The consumer of the logical replication slot ${name} goes on after the takeover. After a failover or switchover its slot is gone, and it has to copy everything anew`;
+  const lost = `The consumer of the logical replication slot ${name} keeps working after the takeover. But a failover or switchover loses the slot, and the consumer must then resynchronize from scratch`;
   const isPatronis = isPermanent(takeover, name);
   const change = { member: null, subject: `slot ${name}`, why };
   return sumOf([
@@ -203,9 +203,19 @@ function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot):
     const declared = changedDeclaration(spec.declared, { databases }, state.generation + 1);
     return declared === null ? spec : { ...spec, declared };
   };
-  const change = { before: "permanent in Patroni", after: `declared in the database ${database}` };
+  const change = {
+    before: "permanent in Patroni",
+    after: `managed by guacamole, in the database ${database}`,
+  };
   return {
-    changes: [{ member: null, subject: `slot ${name}`, ...change, why: "so that its loss is a warning" }],
+    changes: [
+      {
+        member: null,
+        subject: `slot ${name}`,
+        ...change,
+        why: "so that guacamole warns if the slot is lost",
+      },
+    ],
     spec: withSlot,
   };
 }
@@ -216,7 +226,7 @@ function ofStaleCopies({ state }: Takeover, stale: readonly PlacedSlot[]): PlanP
   if (state.featureLevel < FORMER_SLOTS_LEVEL)
     return {
       obstacles: [
-        `Nothing would move the copies of the replication slot ${name} on ${namesOfHosts(stale)} on, and they would fill the disks. Members drop them once the upgrade of guacamole is finished: 'guacamole upgrade finish'.`,
+        `Nothing would advance the copies of the replication slot ${name} on ${namesOfHosts(stale)}, and they would fill the disks. Members drop them once the upgrade of guacamole is finished: 'guacamole upgrade finish'.`,
       ],
     };
   return {
@@ -225,23 +235,23 @@ function ofStaleCopies({ state }: Takeover, stale: readonly PlacedSlot[]): PlanP
       subject: `slot ${name}`,
       before: "a copy of the primary's",
       after: "dropped",
-      why: "nothing would move it on, and its WAL would fill the disk",
+      why: "nothing would advance it, and its WAL would fill the disk",
     })),
     formerSlots: [{ name, memberIds: stale.map(({ member }) => member.id), isCopy: true }],
   };
 }
 
 function ofStandbysOwn({ name, member, user }: PlacedSlot): PlanPart {
-  const stays = `The logical replication slot ${name} on the standby ${member.name} stays there alone`;
+  const stays = `The logical replication slot ${name} on the standby ${member.name} stays there and is not copied to other members`;
   return user === null
     ? {
         toDo: [
-          `${stays}, and keeps WAL. Nothing uses it now. If nothing needs it, there: ${dropSlotsSql([name])}`,
+          `${stays}, and keeps WAL. Nothing uses it now. If nothing needs it, run there: ${dropSlotsSql([name])}`,
         ],
       }
     : {
         warnings: [
-          `${stays}. Whenever ${member.name} streams without a slot and is away, as for a restart, a VACUUM of the catalogs on the primary can invalidate it`,
+          `${stays}. Whenever ${member.name} streams without a slot and disconnects, for example during a restart, a VACUUM of the catalogs on the primary can invalidate it`,
         ],
       };
 }
@@ -251,7 +261,7 @@ function ofSubscriptions(subscriptions: readonly FoundSubscription[]): PlanPart 
   const names = subscriptions.map(({ name, database }) => `${name} (${database})`).join(", ");
   return {
     warnings: [
-      `The subscriptions ${names} go on, and are not in the spec. After a failover they connect from another member's host: their publishers must let each in, and files that their connection strings name must be on each`,
+      `The subscriptions ${names} keep running, but are not managed by guacamole. After a failover they connect from another member's host, so their publishers must accept every host, and files named in their connection strings must exist on every host`,
     ],
     toDo: subscriptions
       .filter(({ isUnsafe }) => isUnsafe)

@@ -10,8 +10,7 @@ import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { isStreamOf } from "./streams.ts";
 
-const CHOOSE =
-  "'guacamole adopt --durability quorum' has commits wait for a member's standby, '--durability async' for none";
+const CHOOSE = "'guacamole adopt --durability quorum' for synchronous replication, or '--durability async'";
 
 /** What the server has now. */
 interface Former {
@@ -35,7 +34,7 @@ export function planDurability(takeover: Takeover): PlanPart {
     ...former.doubts,
     ...(isShort && wanted === former.durability && wanted.onQuorumLoss === "block"
       ? [
-          `Commits wait for ${standbys(wanted.synchronousStandbys)}, and ${able.length} of the members could acknowledge them: add members.`,
+          `Commits wait for ${standbys(wanted.synchronousStandbys)}, but only ${able.length} of the members could acknowledge them: add members.`,
         ]
       : []),
   ];
@@ -49,13 +48,14 @@ export function planDurability(takeover: Takeover): PlanPart {
       ...(chosen === null ? [] : doubts),
       ...(durability.mode === "async" ? [ASYNC] : quorumWarnings(takeover, durability, able)),
     ],
-    obstacles: chosen === null ? doubts.map((doubt) => `${doubt} Say what is wanted: ${CHOOSE}.`) : [],
+    obstacles:
+      chosen === null ? doubts.map((doubt) => `${doubt} Choose the replication mode: ${CHOOSE}.`) : [],
     spec: (spec) => ({ ...spec, durability }),
   };
 }
 
 const ASYNC =
-  "A failover may lose commits, and a primary that reaches no majority of the members stops taking writes. To have commits wait for a standby: 'guacamole adopt --durability quorum', or later 'guacamole topology set --durability quorum'.";
+  "A failover may lose commits, and a primary that reaches no majority of the members stops accepting writes. To have commits wait for a standby: 'guacamole adopt --durability quorum', or later 'guacamole topology set --durability quorum'.";
 
 function quorumWarnings(
   takeover: Takeover,
@@ -64,19 +64,19 @@ function quorumWarnings(
 ): readonly string[] {
   const { primary } = takeover;
   if (able.length === 0)
-    return ["No member's standby may acknowledge commits, so they wait for none until there is one."];
+    return ["No member can be a synchronous standby, so commits wait for no standby until one can."];
   const first = standbyHosts(takeover).some((host) => able.includes(host)) ? "taken over" : "cloned";
   const wasAsync = ({ facts }: Takeover["primary"], host: TakeoverHost) =>
     facts.patroni === null &&
     facts.replication?.synchronousStandbyNames !== "" &&
     facts.replication?.senders.some((each) => !each.isSynchronous && isStreamOf(host, primary, each));
   return [
-    `From the restart until the first standby is ${first}, commits wait for no standby, and are lost if ${primary.member.name}'s disk is. From then on each commit takes a round trip to a standby.${onQuorumLoss === "block" ? " While too few standbys stream, commits wait." : ""}`,
+    `From the restart until the first standby is ${first}, commits wait for no standby, and are lost if ${primary.member.name}'s disk fails. From then on each commit takes a round trip to a standby.${onQuorumLoss === "block" ? " While too few standbys stream, commits wait." : ""}`,
     ...able
       .filter((host) => wasAsync(primary, host))
       .map(
         ({ member: { name } }) =>
-          `${name} is no synchronous standby now, and becomes one. To keep it out: 'guacamole member set ${name} --sync no'.`,
+          `${name} is not a synchronous standby now, and will become one. To prevent that: 'guacamole member set ${name} --sync no'.`,
       ),
   ];
 }
@@ -84,8 +84,13 @@ function quorumWarnings(
 function formerOf(takeover: Takeover): Former {
   const { primary } = takeover;
   const { patroni, replication } = primary.facts;
-  const unknown = (doubt: string): Former => ({ durability: null, why: "the cluster's", doubts: [doubt] });
-  if (replication === null) return unknown(`${primary.member.name} did not say what commits wait for.`);
+  const unknown = (doubt: string): Former => ({
+    durability: null,
+    why: "the cluster's setting",
+    doubts: [doubt],
+  });
+  if (replication === null)
+    return unknown(`${primary.member.name} did not report its synchronous replication settings.`);
   if (patroni?.dynamic.ok === false)
     return unknown(`Patroni's synchronous_mode is not known: ${patroni.dynamic.error}.`);
   const dynamic = patroni?.dynamic.value ?? null;
@@ -93,12 +98,16 @@ function formerOf(takeover: Takeover): Former {
   const ofPatroni = dynamic?.synchronous ?? null;
   if (ofPatroni === null && named === 0) {
     if (standbyHosts(takeover).length === 0 && !replication.senders.some(({ isStandby }) => isStandby))
-      return { durability: null, why: "the cluster's, because this server has no standby", doubts: [] };
+      return {
+        durability: null,
+        why: "the cluster's setting, because this server has no standby",
+        doubts: [],
+      };
     return dynamic === null
       ? { durability: DEFAULT_ASYNC, why: "synchronous_standby_names is empty", doubts: [] }
       : {
           durability: { mode: "async", maxLagBytes: dynamic.maxLagBytes },
-          why: "as Patroni's synchronous_mode and maximum_lag_on_failover",
+          why: "taken from Patroni's synchronous_mode and maximum_lag_on_failover",
           doubts: [],
         };
   }
@@ -112,11 +121,12 @@ function formerOf(takeover: Takeover): Former {
       synchronousStandbys: ofPatroni?.count ?? named,
       onQuorumLoss: ofPatroni?.isStrict === false ? "degrade" : "block",
     },
-    why: ofPatroni === null ? "as synchronous_standby_names" : "as Patroni's synchronous_mode",
+    why:
+      ofPatroni === null ? "taken from synchronous_standby_names" : "taken from Patroni's synchronous_mode",
     doubts: [
       ...strangers.map(
         ({ name, address }) =>
-          `The synchronous standby ${name} (${address ?? "this host"}) is not a member's, and no commit will wait for it.`,
+          `The synchronous standby ${name} (${address ?? "this host"}) is not a member of the cluster, and no commit will wait for it.`,
       ),
       ...(["on", "remote_write"].includes(levelOf(commit))
         ? []
@@ -132,7 +142,9 @@ function chosenOf({ choices, state: { spec } }: Takeover, former: Durability | n
   const isSet = !isSameJson(spec.durability, DEFAULT_QUORUM);
   const mode = choices.durability;
   if (mode === undefined)
-    return isSet ? { durability: spec.durability, why: "the cluster's, which was set before" } : null;
+    return isSet
+      ? { durability: spec.durability, why: "the cluster's setting, which was chosen earlier" }
+      : null;
   const known = [isSet ? spec.durability : null, former].find((each) => each?.mode === mode);
   return { durability: known ?? (mode === "async" ? DEFAULT_ASYNC : DEFAULT_QUORUM), why: "your choice" };
 }
@@ -190,7 +202,7 @@ function commitChanges({ primary, others }: Takeover): readonly PlannedChange[] 
   return [primary, ...others].flatMap(({ member, facts }) => {
     const before = levelOf(facts.replication?.synchronousCommit ?? "on");
     if (before === "on") return [];
-    const why = `no acknowledged commit may be lost; sessions keep theirs after ALTER ROLE ALL SET synchronous_commit = ${before}`;
+    const why = `no acknowledged commit may be lost; to keep the old value for sessions, run ALTER ROLE ALL SET synchronous_commit = ${before}`;
     return [{ member: member.name, subject: "synchronous_commit", before, after: "on", why }];
   });
 }

@@ -59,14 +59,15 @@ export function whyNoStandby(
   data: StandbyData,
   { systemIdentifier, timeline, ancestors }: Pick<StandbyToBe, "systemIdentifier" | "timeline" | "ancestors">,
 ): string | null {
-  if (data.systemIdentifier !== systemIdentifier) return "it is the data of another PostgreSQL";
+  if (data.systemIdentifier !== systemIdentifier) return "it is the data of another PostgreSQL cluster";
   if (data.isBackup || data.isToRecover) return "it is a backup that was not recovered yet";
   if (data.isPrimary)
-    return `it was a primary itself, on timeline ${data.newestTimeline}, and may have commits that the cluster's lacks`;
+    return `it was a primary itself, on timeline ${data.newestTimeline}, and may have commits that the cluster's primary lacks`;
   const parted = data.ancestors.find(
     (own) => !ancestors.some(({ timeline: its, endLsn }) => its === own.timeline && endLsn === own.endLsn),
   );
-  if (parted !== undefined) return `it left timeline ${parted.timeline} elsewhere than the cluster's primary`;
+  if (parted !== undefined)
+    return `it left timeline ${parted.timeline} at a different point than the cluster's primary`;
   if (data.newestTimeline === timeline) return null;
   const left = ancestors.find((ancestor) => ancestor.timeline === data.newestTimeline);
   if (left === undefined)

@@ -38,11 +38,11 @@ export function planFollowing(takeover: Takeover): PlanPart {
     warnings: [
       ...delays.map(
         ([name, { ms }]) =>
-          `${name} goes on replaying ${formatDuration(ms)} late (recovery_min_apply_delay). It reads WAL from the archive then, and is never promoted.`,
+          `${name} keeps replaying ${formatDuration(ms)} late (recovery_min_apply_delay). It will read WAL from the archive, and is never promoted.`,
       ),
       ...upstreams
         .filter(([name]) => delayOf(spec, name) === null)
-        .map(([name, upstream]) => `As a standby, ${name} goes on following ${upstream}.`),
+        .map(([name, upstream]) => `As a standby, ${name} keeps streaming from ${upstream}.`),
       ...standbys.flatMap((host) => unknownOf(host, hosts, spec)),
     ],
     obstacles: [
@@ -50,12 +50,12 @@ export function planFollowing(takeover: Takeover): PlanPart {
         ? []
         : delays.map(
             ([name]) =>
-              `${name} replays WAL late, and as a member reads it from the archive. Give the servers an archive_command and a restore_command (docs/backup-and-restore.md), or reset its recovery_min_apply_delay.`,
+              `${name} is a delayed standby, which under guacamole reads its WAL from the archive. Give the servers an archive_command and a restore_command, or reset its recovery_min_apply_delay.`,
           )),
       ...(whyNoCascade === null
         ? []
         : [
-            `The standbys cannot follow each other as now: ${whyNoCascade}. Have them follow the primary first (primary_conninfo, or Patroni's tag replicatefrom).`,
+            `The current cascading replication cannot be kept: ${whyNoCascade}. Point the standbys at the primary first (primary_conninfo, or Patroni's tag replicatefrom).`,
           ]),
     ],
     spec: adopt,
@@ -80,7 +80,7 @@ function unknownOf(host: TakeoverHost, hosts: readonly TakeoverHost[], spec: Clu
   const { replication } = host.facts;
   if (replication === null)
     return [
-      `The server on ${name} was not read, so a recovery_min_apply_delay or a cascade does not come along. If it has one, start it and look again.`,
+      `The server on ${name} could not be read, so a recovery_min_apply_delay or cascading replication is not carried over. If it uses either, start it and run the command again.`,
     ];
   const { receiver } = replication;
   return receiver === null || feederOf(host, hosts) !== null || upstreamChoice(spec, name) !== null

@@ -24,7 +24,7 @@ const OWN_FILE: PlannedChange = {
   subject: "postgresql.conf in the data directory",
   before: "starts a server",
   after: "starts none without guacamole",
-  why: "pg_ctl or an old service would start a second primary. Copies from backups and pg_upgrade still start. Hosts that join later are closed in the same way, start.conf included",
+  why: "pg_ctl or an old service would start a second primary. Copies from backups and pg_upgrade still start. Hosts that join later get the same protection, start.conf included",
 };
 
 function changesOn({ member, facts: { former } }: TakeoverHost): readonly PlannedChange[] {
@@ -37,7 +37,7 @@ function changesOn({ member, facts: { former } }: TakeoverHost): readonly Planne
             subject: start.file,
             before: start.mode,
             after: "disabled",
-            why: "Debian's service and pg_ctlcluster would start a second primary. 'guacamole release' sets it back",
+            why: "Debian's service and pg_ctlcluster would start a second primary. 'guacamole release' reverts this",
           },
         ]),
     ...(isGuarded || !isWritable

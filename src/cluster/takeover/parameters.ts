@@ -58,7 +58,7 @@ export function planParameters(takeover: Takeover): PlanPart {
       ...(Object.keys(adopted.cluster ?? {}).length === 0
         ? []
         : [
-            "The settings go into the spec. From then on 'guacamole config set' changes them: the former files are not read, and ALTER SYSTEM of these settings is undone.",
+            "The settings go into the spec. From then on 'guacamole config set' changes them: the former files are not read, and changes to them with ALTER SYSTEM are reverted.",
           ]),
       ...keysInCommands(
         [adopted.cluster, ...Object.values(adopted.members ?? {})].flatMap((layer) =>
@@ -69,7 +69,9 @@ export function planParameters(takeover: Takeover): PlanPart {
       ...standbyHosts(takeover).flatMap(({ member, facts: { server } }) =>
         server.ok
           ? []
-          : [`The settings of ${member.name} were not read (${server.error}). It gets the primary's.`],
+          : [
+              `The settings of ${member.name} could not be read (${server.error}). It gets the primary's settings.`,
+            ],
       ),
     ],
     obstacles: [takeover.primary, ...takeover.others].flatMap((host) => [
@@ -122,7 +124,11 @@ function changesOn(
   });
   const isCollecting = runsWith(server, "logging_collector", "on");
   if (isCollecting || facts.own === undefined) return changes;
-  const log = { subject: "the server's log", before: "as its service has it", after: facts.own.logFile };
+  const log = {
+    subject: "the server's log",
+    before: "as its service configures it",
+    after: facts.own.logFile,
+  };
   return [...changes, { member: member.name, ...log, why: "guacamole starts the server" }];
 }
 
@@ -143,7 +149,9 @@ function whyChanged(name: string, configured: Parameters, isPrimarys: boolean): 
   if (OF_THE_OLD_FILES.has(name)) return "it belongs to the former service";
   if (name === "max_wal_senders") return "standbys and clones need them";
   if (isPrimarys) return "as on the primary";
-  return value === undefined ? "the default; 'guacamole config set' changes it" : "the cluster's spec has it";
+  return value === undefined
+    ? "the default; 'guacamole config set' changes it"
+    : "it is set in the cluster's spec";
 }
 
 /** What is the same on all servers is said once. */
@@ -166,7 +174,7 @@ export function pendingWarning(member: string, pending: ExistingServer["pending"
   return list.length === 0
     ? []
     : [
-        `The files on ${member} have values that are not in force: ${list.join(", ")}. The running values are taken over; 'guacamole config set' changes them afterwards.`,
+        `The files on ${member} have values that are not in effect: ${list.join(", ")}. The running values are taken over; 'guacamole config set' changes them afterwards.`,
       ];
 }
 
@@ -184,12 +192,12 @@ function warningsOf(host: ReadHost, adopted: ParameterLayers): readonly string[]
     ...said(
       kept.filter((each) => !fitsSpec(each)).map(({ name }) => name),
       (list) =>
-        `${member.name}: the spec cannot hold ${list}. Only the primary's values go on, in postgresql.conf.`,
+        `${member.name}: the spec cannot hold ${list}. Only the primary's values are kept, in postgresql.conf.`,
     ),
     ...said(
       facts.lostEnvironment,
       (list) =>
-        `The server on ${member.name} has variables that it will not have under guacamole, or with other values: ${list}. If archive_command or an extension needs them, give them to guacamole's service on every host first (libpq's PG… are not passed on).`,
+        `The server on ${member.name} has environment variables that will be missing or different under guacamole: ${list}. If archive_command or an extension needs them, give them to guacamole's service on every host first (libpq's PG… are not passed on).`,
     ),
     ...clientWarnings(host),
   ];
@@ -204,7 +212,7 @@ function portObstacle(host: TakeoverHost): readonly string[] {
   const mayBeItsOwn = server === null ? data?.serves != null : runsWith(server, "port", port);
   if (facts.own.whyNoPort === "EADDRINUSE" && mayBeItsOwn) return [];
   return [
-    `PostgreSQL on ${member.name} could not listen on port ${port} of ${address} (${facts.own.whyNoPort}). End the program that has it, or change [postgres] listen in that host's guacamole.toml.`,
+    `PostgreSQL on ${member.name} could not listen on port ${port} of ${address} (${facts.own.whyNoPort}). Stop the program that uses that port, or change [postgres] listen in that host's guacamole.toml.`,
   ];
 }
 
@@ -242,7 +250,7 @@ function clientWarnings({ member, server, facts }: ReadHost): readonly string[] 
   return lost.length === 0
     ? []
     : [
-        `Clients do not reach ${member.name} by ${lost.join(", ")} any more. [postgres] listen ("*:5432" is every address) and socket-dir in its guacamole.toml say where they do.`,
+        `Clients will not reach ${member.name} by ${lost.join(", ")} any more. To keep that, change [postgres] listen ("*:5432" is every address) or socket-dir in its guacamole.toml.`,
       ];
 }
 

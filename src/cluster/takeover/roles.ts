@@ -31,12 +31,12 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
       {
         ...made,
         subject: `rules for ${REPLICATION_ROLE}`,
-        after: "before all others: members get in, and nobody else",
+        after: "first in pg_hba.conf: only members can log in",
       },
       {
         ...made,
         subject: `rules for ${LINK_ROLE}`,
-        after: "before all others: rejected over TCP until a second site is linked",
+        after: "first in pg_hba.conf: rejected over TCP until a second site is linked",
         why: "a second site logs in with it",
       },
       ...(hasOldLink
@@ -46,7 +46,7 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
               subject: `role ${LINK_ROLE}`,
               before: "lets a second site stream",
               after: "dropped, and its sessions end",
-              why: "it is of an earlier link, and this cluster has none",
+              why: "it is left from an earlier site link, and this cluster is not linked",
             },
           ]
         : []),
@@ -55,7 +55,7 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
             {
               ...made,
               subject: `rules for ${POOLER_ROLE}`,
-              after: "before all others: poolers get in, and nobody else",
+              after: "first in pg_hba.conf: only poolers can log in",
               why: "poolers look up passwords with it",
             },
           ]
@@ -84,6 +84,6 @@ function ofDeclared({ roles = {}, databases = {} }: Partial<DeclaredSpec> = {}):
   ];
   if (names.length === 0) return [];
   return [
-    `The cluster's spec declares: ${shortened(names.join(", "))}. Those that this server has are changed to match, passwords and privileges too, but no role, database, extension, schema, publication or subscription is dropped. To keep them as they are, first apply a file with 'declared: null'.`,
+    `The cluster's spec manages: ${shortened(names.join(", "))}. Those that exist on this server are changed to match, including passwords and privileges, but no role, database, extension, schema, publication or subscription is dropped. To keep them as they are, first apply a file with 'declared: null'.`,
   ];
 }

@@ -35,7 +35,8 @@ export function planRules(takeover: Takeover): PlanPart {
   const [first, ...standbys] = hosts;
   if (first?.name !== primary.member.name)
     return {
-      obstacles: obstacles.length > 0 ? obstacles : ["Its rules for connections were not read. Try again."],
+      obstacles:
+        obstacles.length > 0 ? obstacles : ["The server's pg_hba.conf rules could not be read. Try again."],
     };
   const { hba, maps, changes } = merged(first, standbys);
   const wanted = { hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
@@ -73,7 +74,7 @@ function merged(primary: ReadHost, standbys: readonly ReadHost[]) {
         subject: "rule",
         before: shownRule(rule),
         after,
-        why: "it stays this member's own",
+        why: "it applies only to this member",
       });
     }
     const why = "the primary's rules apply on every member";
@@ -147,9 +148,9 @@ function includedFiles({ name, access: { hba, ident } }: ReadHost): PlannedChang
   return [...new Set([...hba.included, ...ident.included])].map((file) => ({
     member: name,
     subject: file,
-    before: "read with the rules for connections",
+    before: "included by pg_hba.conf or pg_ident.conf",
     after: "not read",
-    why: "what it says now is written into the cluster's rules",
+    why: "its current contents are written into the cluster's rules",
   }));
 }
 
@@ -194,7 +195,7 @@ function notLoaded({ name, access: { hba, ident } }: ReadHost): string[] {
   return files.length === 0
     ? []
     : [
-        `On ${name}, ${files.join(", ")} changed after PostgreSQL last read its configuration. The cluster gets the rules in the files, which may not be those in force: PostgreSQL does not show these. To try them first: SELECT pg_reload_conf()`,
+        `On ${name}, ${files.join(", ")} changed after PostgreSQL last read its configuration. The cluster gets the rules in the files, which may differ from those in effect: PostgreSQL does not show the loaded rules. To test the files first: SELECT pg_reload_conf()`,
       ];
 }
 
@@ -203,7 +204,7 @@ function ofScopes(hba: readonly HbaRule[]): string[] {
   return methods.length === 0
     ? []
     : [
-        `The adopted rules count as set with the scope admin, so those with ${methods.join(", ")} go on letting superusers and similar roles in. Once somebody without that scope changes such a rule, it asks these roles for their password`,
+        `The adopted rules count as set with the scope admin, so those with ${methods.join(", ")} keep admitting superusers and other privileged roles. Once somebody without that scope changes such a rule, these roles need their password`,
       ];
 }
 
@@ -214,11 +215,11 @@ function whyNotStored({ members }: ClusterState, { hba, identMaps = [] }: Access
   return [
     ...strangers.map(
       (name) =>
-        `A comment '# guacamole: members=…' in pg_hba.conf names ${name}, which is no member. Correct it.`,
+        `A comment '# guacamole: members=…' in pg_hba.conf names ${name}, which is not a member. Correct it.`,
     ),
     ...(twice === null ? [] : [`Two comments say '# guacamole: name=${twice.name}'. Remove one.`]),
     ...(hba.length > RULES_MAX
-      ? [`There are ${hba.length} rules for connections. Keep ${RULES_MAX} at most.`]
+      ? [`There are ${hba.length} pg_hba.conf rules. Keep ${RULES_MAX} at most.`]
       : []),
     ...(identMaps.length > IDENT_MAPS_MAX
       ? [`pg_ident.conf has ${identMaps.length} entries. Keep ${IDENT_MAPS_MAX} at most.`]

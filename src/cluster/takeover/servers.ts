@@ -24,11 +24,11 @@ export function planServers(takeover: Takeover): PlanPart {
       ...(elsewhere.length === 0
         ? []
         : [
-            `On no member's host: ${elsewhere.join(", ")}. They go on as long as the rules for connections and the port let them; after a failover they follow nobody`,
+            `These replicas are not on a member's host: ${elsewhere.join(", ")}. They keep streaming as long as pg_hba.conf and the port allow it, but will not follow a new primary after a failover`,
           ]),
     ],
     obstacles: [
-      ...(takeover.state.systemIdentifier === null ? [] : ["The cluster has its PostgreSQL already."]),
+      ...(takeover.state.systemIdentifier === null ? [] : ["This cluster already has PostgreSQL data."]),
       ...obstaclesOf(server),
       ...others.flatMap((host) => obstacleOn(host, standbys.includes(host))),
     ],
@@ -40,7 +40,7 @@ export function fateOfOthers(takeover: Takeover): readonly string[] {
   const standbys = standbyHosts(takeover);
   return takeover.others.flatMap((host) => {
     const { name } = host.member;
-    if (host.data === null) return [`${name} gets a copy`];
+    if (host.data === null) return [`${name} is cloned from the primary`];
     return standbys.includes(host) ? [`${name}: its standby is taken over as it is, and restarted once`] : [];
   });
 }
@@ -48,10 +48,12 @@ export function fateOfOthers(takeover: Takeover): readonly string[] {
 function obstacleOn({ member: { name }, data }: TakeoverHost, isSame: boolean): readonly string[] {
   if (data === null) return [];
   if (data === undefined || !isSame)
-    return [`The data directory of ${name} holds something else, which is never replaced: rename it.`];
+    return [
+      `The data directory of ${name} contains other files, which guacamole never overwrites: rename the directory.`,
+    ];
   if (data.serves === "primary")
     return [
-      `The PostgreSQL on ${name} is a primary, too, and may have replaced this one. Find out which has the commits that count, and take that one over. Stop the other, and rename its data directory.`,
+      `The PostgreSQL on ${name} is a primary, too, and may have replaced this one. Find out which one has the commits that you need, and take that one over. Stop the other, and rename its data directory.`,
     ];
   return data.manager === null ? [] : [stillManaged(name, data.manager)];
 }

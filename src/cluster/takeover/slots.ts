@@ -47,7 +47,7 @@ function ofMembers(
   if (state.featureLevel < FORMER_SLOTS_LEVEL || !isUsedOnlyBy(owners, places))
     return {
       toDo: [
-        `The replication slot ${name} seems to be that of ${whose}, which needs it no more once it streams from the cluster. It keeps WAL until the disk is full. If nothing else uses it then, on ${namesOfHosts(places)}: ${dropSlotsSql([name])}`,
+        `The replication slot ${name} seems to belong to ${whose}, which no longer needs it once it streams from the cluster. It keeps WAL until the disk is full. If nothing else uses it then, run on ${namesOfHosts(places)}: ${dropSlotsSql([name])}`,
       ],
     };
   return {
@@ -56,7 +56,7 @@ function ofMembers(
       subject: `slot ${name}`,
       before: `keeps WAL for ${whose}`,
       after: `dropped once ${whose} runs in the cluster`,
-      why: "nothing would use it, and its WAL would fill the disk. A standby that was lost for long then needs the archive or a clone, unless 'guacamole topology set --member-slots yes' keeps its WAL",
+      why: "nothing would use it, and its WAL would fill the disk. A standby that was down for a long time then needs the archive or a clone, unless 'guacamole topology set --member-slots yes' keeps its WAL",
     })),
     formerSlots: [{ name, memberIds: owners.map(({ member }) => member.id) }],
   };
@@ -108,14 +108,14 @@ function declaring(name: string, places: readonly PlacedSlot[]): PlanPart {
         member: null,
         subject: `slot ${name}`,
         before: `on ${namesOfHosts(places)}`,
-        after: "declared, on every member",
-        why: `so ${user?.name || "its user"} can go on after a failover, once it has caught up: 'guacamole slot list' shows where`,
+        after: "managed by guacamole, on every member",
+        why: `so ${user?.name || "its user"} can continue after a failover, once it has caught up: 'guacamole slot list' shows where`,
       },
     ],
     warnings:
       user === null
         ? [
-            `Nothing uses the replication slot ${name} now, and it keeps WAL on every member. If nothing will, afterwards: 'guacamole slot remove ${name}'`,
+            `Nothing uses the replication slot ${name} now, and it keeps WAL on every member. If nothing will, run this after the takeover: 'guacamole slot remove ${name}'`,
           ]
         : [],
     spec: withSlot,
@@ -130,18 +130,18 @@ function asking(name: string, places: readonly PlacedSlot[]): PlanPart {
   const declare =
     first?.isOnPrimary === true && !first.isLost && places.slice(1).every(({ user }) => user === null);
   const ifNeeded = declare
-    ? ` If a backup tool or the like needs it, afterwards: '${slotAddCommand({ name })}'.`
+    ? ` If a backup tool or the like needs it, run this after the takeover: '${slotAddCommand({ name })}'.`
     : "";
   return {
     toDo: [
       ...used.map(
         ({ member, user }) =>
-          `The replication slot ${name}, which ${user?.name || "somebody"} uses, stays on ${member.name} alone, also after a failover.${ifNeeded}`,
+          `The replication slot ${name}, which ${user?.name || "somebody"} uses, stays only on ${member.name}, even after a failover.${ifNeeded}`,
       ),
       ...(idle.length === 0
         ? []
         : [
-            `Nothing uses the replication slot ${name} on ${namesOfHosts(idle)} now. It stays there, and keeps WAL (${kept} so far).${ifNeeded} If nothing needs it, there: ${dropSlotsSql([name])}`,
+            `Nothing uses the replication slot ${name} on ${namesOfHosts(idle)} now. It stays there, and keeps WAL (${kept} so far).${ifNeeded} If nothing needs it, run there: ${dropSlotsSql([name])}`,
           ]),
     ],
   };

@@ -43,7 +43,7 @@ function whyKept(own: HistoryFacts | null, primary: HistoryFacts | null): string
 function doubtsOf({ member: { name }, data, facts }: TakeoverHost, primary: HistoryFacts | null): string[] {
   const risk = "It is taken over only if the primary still has its newest WAL after the restart";
   if (!facts.server.ok) {
-    const what = data?.serves === null ? "is stopped" : `was not read (${facts.server.error})`;
+    const what = data?.serves === null ? "is stopped" : `could not be read (${facts.server.error})`;
     return [
       `The standby on ${name} ${what}, so this plan lacks its settings, rules and replication slots. It gets the primary's settings and rules, and its slots stay. ${risk}`,
     ];

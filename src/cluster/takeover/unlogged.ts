@@ -18,9 +18,9 @@ export function planUnlogged({ server: { unlogged = [] }, choices }: Takeover): 
     subject: `unlogged tables and sequences (${namesOf(unlogged)})`,
     before: "keep their contents through a restart",
     after: "are emptied, now and at each change of the primary",
-    why: "they are in no WAL, and the primary starts as a standby",
+    why: "they are not WAL-logged, and the primary starts as a standby",
   };
-  const obstacle = `The takeover would empty these unlogged tables and sequences: ${namesOf(filled)}. Keep each with ALTER TABLE … SET LOGGED or ALTER SEQUENCE … SET LOGGED, or give them up with 'guacamole adopt --empty-unlogged'.`;
+  const obstacle = `The takeover would empty these unlogged tables and sequences: ${namesOf(filled)}. Keep each with ALTER TABLE … SET LOGGED or ALTER SEQUENCE … SET LOGGED, or accept the loss with 'guacamole adopt --empty-unlogged'.`;
   return {
     changes: [change],
     obstacles: filled.length === 0 || choices.emptyUnlogged === true ? [] : [obstacle],

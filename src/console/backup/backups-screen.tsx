@@ -35,9 +35,9 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
             label="WAL archive"
             value={
               !cluster.members.some(({ state }) => state === "running")
-                ? "No primary reports"
+                ? "No running member"
                 : archive.waitingFiles === 0
-                  ? "No file waits"
+                  ? "Up to date"
                   : `${counted(archive.waitingFiles, "file")} waiting`
             }
           >
@@ -90,8 +90,8 @@ function Restorable({
         </p>
         {restorable !== null && (
           <p class="quiet">
-            A file that was fetched once is not fetched again at every check. Only a restore test proves that
-            all files are still there.
+            Each check fetches only some of the older WAL files again. Only a restore test proves that all
+            files are still there.
           </p>
         )}
       </div>
@@ -112,7 +112,7 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
         return (
           <Note key={name} tone="busy">
             <p>
-              {member} is making {name}
+              {member} is taking the backup {name}
               {share === null ? "." : `: ${Math.floor(100 * share)} %`}
             </p>
             {share !== null && <Bar share={share} tone="busy" />}
@@ -126,7 +126,7 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
       ))}
       <Table
         rows={backups.toReversed()}
-        empty="No host that has answered has a backup."
+        empty="No reachable host has a backup."
         columns={[
           ["Backup", ({ name, path }) => <span title={path}>{name}</span>],
           ["Type", ({ type = "full", isOfOtherMajor }) => (isOfOtherMajor ? `${type}, other major` : type)],

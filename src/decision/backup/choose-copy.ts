@@ -56,7 +56,7 @@ export function checkListed(listings: readonly Listing[]): Decided<null> {
   return refused(
     "backup-unknown",
     `The backups cannot be listed (${errors.join("; ")}). Nothing was changed.`,
-    "'guacamole doctor' on that host tests the storage. Run the command again when it answers.",
+    "'guacamole doctor' on that host tests the storage. Run the command again when the storage responds.",
   );
 }
 
@@ -78,8 +78,8 @@ export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["sour
   if (name === undefined) return ok(null);
   return refused(
     "backup-unknown",
-    `The backup ${name} is being removed: the retention does not keep it. Nothing was changed.`,
-    "'guacamole backup expire --dry-run' shows those that stay.",
+    `The backup ${name} is being removed: it has expired. Nothing was changed.`,
+    "'guacamole backup expire --dry-run' shows which backups are kept.",
   );
 }
 
@@ -169,8 +169,8 @@ export function chooseForRehearsal(
   return refused(
     "backup-unknown",
     fitting.length > 0
-      ? `No ${what} leads to the cluster's present data: a restore, or a loss, has replaced that history.`
-      : `No ${what} of this cluster is seen by ${listings.map(({ member }) => member.name).join(" or ")}${errors.join("")}.`,
+      ? `No ${what} leads to the cluster's current data: a restore, or a failover with data loss, has abandoned its timeline.`
+      : `No ${what} of this cluster was found on ${listings.map(({ member }) => member.name).join(" or ")}${errors.join("")}.`,
     "'guacamole backup list' shows the backups, and 'guacamole backup create' makes one.",
   );
 }

@@ -24,8 +24,8 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
   if (snapshot.state.isDrill === true)
     return refused(
       "backup-refused",
-      "This cluster is a drill, and makes no backups.",
-      "They would lie among those of the living cluster.",
+      "This cluster is a disaster recovery drill, and takes no backups.",
+      "They would mix with the live cluster's backups.",
     );
   const { avoid, prefersPrimary } = request;
   const heard = members.flatMap((member) => {
@@ -59,8 +59,8 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
     );
   const none = (detail: string) => refused("member-unsuitable", detail, "'guacamole status' shows why.");
   return heard.some(({ backupTool }) => backupTool === "pgbackrest")
-    ? (withoutPrimary ?? none("pgBackRest needs the primary, and none runs."))
-    : none("No PostgreSQL runs that could be copied.");
+    ? (withoutPrimary ?? none("pgBackRest needs the primary, and no primary is running."))
+    : none("No PostgreSQL server is running that could be backed up.");
 }
 
 function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {

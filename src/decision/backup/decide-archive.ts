@@ -63,13 +63,13 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
     return {
       wal,
       what: "count-as-archived",
-      why: "a given-up timeline has that name",
+      why: "that name belongs to an abandoned timeline",
       ...(wal.endsWith(".history") ? {} : { leavesGap: true }),
     };
   const isRefused =
     isOffered && archiver.failedWal === wal && archiver.failedCount > (trial.offeredAtFailure ?? 0);
   if (canAsk) return askFirst(wal, isOffered, isRefused, trial, nowMs);
-  if (isRefused) return { wal, what: "put-aside", why: "the archive refuses it" };
+  if (isRefused) return { wal, what: "put-aside", why: "archiving fails for this file" };
   if (isOffered) return null;
   const { aside, refusals } = trial;
   if (aside === undefined) return { wal, what: "offer", why: "it may not be in the archive" };
@@ -78,9 +78,9 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
       ? {
           wal,
           what: "count-as-archived",
-          why: "the archive refuses it, and takes others before and after it",
+          why: "archiving fails for this file, but works for those before and after it",
         }
-      : { wal, what: "offer", why: "the archive takes others" };
+      : { wal, what: "offer", why: "archiving works for other files" };
   return nowMs - aside.sinceMs >= ASIDE_MS_MAX
     ? { wal, what: "offer", why: "it is not known whether the archive works" }
     : null;
@@ -110,7 +110,7 @@ function askFirst(
   if (isOffered && asked?.answer === "other")
     return { wal, what: "put-aside", why: "the archive has another file of that name" };
   const isRecent = asked !== undefined && nowMs - asked.atMs < AGAIN_MS;
-  const why = isOffered ? "the archive refuses it" : "it may be in the archive";
+  const why = isOffered ? "archiving fails for this file" : "it may be in the archive";
   return isRecent ? null : { wal, what: "ask", why };
 }
 

@@ -24,11 +24,11 @@ const AGAIN_MS = 60_000;
 /** Null: no round begins now. */
 export function whyOffer({ wal, why }: MissedFile, last: OfferRound | null, nowMs: number): string | null {
   if (last === null) return "the archive does not return it";
-  if (nowMs - last.atMs >= AGAIN_MS) return "the last offer was a minute ago";
+  if (nowMs - last.atMs >= AGAIN_MS) return "the last attempt to archive it was a minute ago";
   // An archive that is away lacks one file after the other.
   if (last.result === "away") return null;
   if (last.wal !== wal) return "the archive does not return it";
-  return last.why !== why && last.result !== "same" ? "the archive answers differently" : null;
+  return last.why !== why && last.result !== "same" ? "restore_command now fails in a different way" : null;
 }
 
 /**

@@ -67,17 +67,17 @@ const NAMES_MAX = 200;
 const GRACE_MS = 24 * 3_600_000;
 
 const WHY: Readonly<Record<KeepReason, string>> = {
-  window: "it ended within the window",
-  cover: "the start of the window is restored from it",
+  window: "it ended within the recovery window",
+  cover: "it is needed for the start of the recovery window",
   count: "it is one of the newest full backups",
-  newest: "too few full backups of the present history are newer",
-  "replaced-history": "the window reaches into a history that a restore has replaced",
-  chain: "it belongs to the same full backup as one that stays",
-  foreign: "it is not known to be of this cluster",
-  unproven: "no newer backup is known to take its place",
+  newest: "there are too few newer full backups that lead to the current timeline",
+  "replaced-history": "the recovery window includes a timeline that a restore has abandoned",
+  chain: "it is in the same backup set as one that is kept",
+  foreign: "it may belong to another cluster",
+  unproven: "no newer backup is verified to replace it",
   clock: "a clock has jumped ahead, or the hosts' clocks differ",
-  standby: "pgBackRest would remove WAL with it that a standby needs",
-  held: "it goes with a later removal",
+  standby: "pgBackRest would also remove WAL that a standby needs",
+  held: "its removal is postponed",
 };
 
 /** @param doubt an obstacle that only the storage shows. */
@@ -241,24 +241,24 @@ function steadyTime({ retention: { windowMs = 0 }, nowMs }: RetentionView, { our
 }
 
 const LAST_PASSED: Hindrance = {
-  why: "no newer backup has passed a rehearsal",
+  why: "no newer backup has passed a restore test",
   remedy:
-    "It goes when one has. Run 'guacamole backup rehearse', schedule rehearsals more often, or keep backups longer.",
+    "The old backup is removed once one has. Run 'guacamole backup rehearse', schedule restore tests more often, or keep backups longer.",
 };
 const GRACE: Hindrance = {
   why: "the retention was set or shortened less than a day ago",
   remedy:
-    "They go after that day, or now with 'guacamole backup expire'. To keep them, make the retention longer.",
+    "Expired backups are removed after that day, or now with 'guacamole backup expire'. To keep them, make the retention longer.",
 };
 const NEW_BACKUP = "'guacamole backup create' makes a new one.";
 const NO_PRIMARY: Hindrance = {
-  why: "no primary's history is known",
+  why: "the primary's timeline history is not known",
   remedy: "'guacamole status' shows why.",
 };
 const CLOCK: Hindrance = {
   why: WHY.clock,
   remedy:
-    "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host. A jump counts after one window, and so does a longer pause of all hosts.",
+    "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host. After a clock jump, or a long outage of all hosts, removal resumes once one recovery window has passed.",
 };
 
 /** Why backups cannot take the place of older ones, by name. */
@@ -280,7 +280,7 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
     if (flaw !== null)
       flaws.set(name, {
         why: flaw,
-        remedy: "Remove the cause, make a new full backup, and run 'guacamole backup rehearse'.",
+        remedy: "Fix the cause, take a new full backup, and run 'guacamole backup rehearse'.",
       });
     else if (unverified.has(name))
       flaws.set(name, {
@@ -292,8 +292,8 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
       (needsArchive && oldestRestorable({ ...along, checked: record, backups }) === null)
     )
       flaws.set(name, {
-        why: `the WAL of the newer backup ${name} is not known to come back from the archive`,
-        remedy: "'guacamole backup list' says how far the archive is checked, and what is missing.",
+        why: `the archived WAL of the newer backup ${name} is not verified`,
+        remedy: "'guacamole backup list' shows how far the archive is verified, and what is missing.",
       });
   }
   return flaws;
@@ -313,7 +313,7 @@ function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) 
     const hindrance = {
       why:
         lsn === 0 ? `it is not known which WAL ${who} needs` : `${who} needs older WAL than the backups do`,
-      remedy: `It goes when ${name} has replayed it. 'guacamole status' shows how far ${name} is, and whether it runs.`,
+      remedy: `That WAL is removed once ${name} has replayed it. 'guacamole status' shows how far ${name} is, and whether it runs.`,
     };
     return [{ lsn: lsn - (lsn % segmentBytes), hindrance }];
   });
@@ -329,7 +329,7 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
   for (const { name, storage } of hosts)
     if (!storage.ok)
       return {
-        why: `it is not known what ${name} has and needs (${storage.error})`,
+        why: `it is not known which backups ${name} has, and which WAL it needs (${storage.error})`,
         remedy: `Start guacamole on ${name}, and mount its storage for backups. If the host is gone for good, run 'guacamole member remove ${name}'.`,
       };
   const places = hosts.flatMap(({ name, storage }) =>
@@ -347,9 +347,9 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
       };
   }
   const busy = (name: string, work: string) => ({
-    why: `a ${work} runs on ${name}`,
+    why: `a ${work === "rehearsal" ? "restore test" : work} is running on ${name}`,
     remedy:
-      "The removal follows its end. 'guacamole operation list' and 'guacamole status' show how far it is.",
+      "The removal continues when that has finished. 'guacamole operation list' and 'guacamole status' show how far it is.",
   });
   const operation = readingOperation(state.operations);
   if (operation !== undefined)

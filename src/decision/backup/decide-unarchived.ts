@@ -42,10 +42,10 @@ function stepFor(
 ): UnarchivedStep | null {
   const left = lineage.ancestors.find((ancestor) => ancestor.timeline === timeline);
   if (timeline !== lineage.timeline && (left === undefined || left.endLsn < endLsn))
-    return { wal, what: "forget", why: "it holds WAL that the cluster left behind" };
+    return { wal, what: "forget", why: "it holds diverged WAL" };
   const { lastWal, fromWal = null } = archive;
   if (lastWal === null || wal > lastWal) return null;
   return fromWal === null || wal >= fromWal
     ? { wal, what: "forget", why: "the archive has it" }
-    : { wal, what: "archive", why: "the present primary had removed it" };
+    : { wal, what: "archive", why: "the current primary had already removed it" };
 }

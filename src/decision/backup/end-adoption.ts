@@ -18,14 +18,14 @@ export function endAdoption(
   const { reign } = state;
   if (phase !== ONLY_COPY || reign === null) return null;
   if (reign.tookOverAt?.isRestored !== true)
-    return finish(operationId, "failed", "an operator has given up the restored data");
+    return finish(operationId, "failed", "an operator has discarded the restored data");
   // A member that an operator has stopped is still to have a copy.
   const others = stayingDataMembers(state).filter(({ id }) => id !== reign.primaryId);
   if (others.length === 0)
     return finish(
       operationId,
       "succeeded",
-      "it is primary with the restored data, and no other member is to have a copy",
+      "the member is primary with the restored data, and there is no standby to clone",
     );
   const second = others.find(streams);
   return second === undefined

@@ -63,9 +63,13 @@ function updateOf({
   return reign.tookOverAt?.isRestored === true
     ? {
         phase: ONLY_COPY,
-        message: "it is primary, and alone has the restored data until another member is cloned",
+        message:
+          "the member is primary, and has the only copy of the restored data until another member is cloned",
       }
-    : { status: "succeeded", message: "it is primary with the restored data; the others are cloned from it" };
+    : {
+        status: "succeeded",
+        message: "the member is primary with the restored data; the others are cloned from it",
+      };
 }
 
 function ofBackup(
@@ -75,7 +79,7 @@ function ofBackup(
   if (running?.percent !== undefined)
     return running.percent < 100
       ? { phase: "copying", message: `${Math.floor(running.percent)}% copied` }
-      : { phase: "checking", message: "all is copied; waiting for its WAL in the archive" };
+      : { phase: "checking", message: "copy complete; waiting for the backup's WAL to be archived" };
   if (running !== null) {
     const [done, total] = [running.doneBytes, running.totalBytes].map((bytes) =>
       Math.floor((bytes ?? 0) / MEGABYTE),
@@ -94,7 +98,10 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
   if (phase === "copying" || phase === "recovering") return { phase, message: progress ?? phase };
   if (phase === "failed") return { status: "failed", message: problem ?? phase };
   const lack = missing === undefined ? "" : `; accepted as missing: ${missing}`;
-  return { status: "succeeded", message: `the backup is recovered beside the data: ${reached}${lack}` };
+  return {
+    status: "succeeded",
+    message: `the backup is recovered into a separate directory: ${reached}${lack}`,
+  };
 }
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
@@ -120,12 +127,12 @@ function ofRehearsal(
   return {
     status: "failed",
     message:
-      "a failover or a restore has left its restore point behind, so it proves nothing. Begin it again",
+      "the restore test is inconclusive, because a failover or a restore abandoned the timeline of its restore point. Run 'guacamole backup rehearse' again",
   };
 }
 
 const unreported = (command: string) =>
-  `nobody has reported its result; 'guacamole ${command}' shows what there is`;
+  `no member has reported the result; check with 'guacamole ${command}'`;
 
 /** By kind, how long the supervisor may know nothing of it, and why it has failed then. */
 const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, message: string]>> = {
@@ -133,7 +140,7 @@ const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, mess
   restore: [PASSED_ON_MS, unreported("restore status")],
   "restore-adopt": [ADOPTED_MS, unreported("restore status")],
   "restore-forget": [ADOPTED_MS, unreported("restore status")],
-  rehearsal: [PASSED_ON_MS, "its host was never asked to begin it"],
+  rehearsal: [PASSED_ON_MS, "the request to start it never reached its host"],
 };
 
 /** The supervisor has no report of this operation. */
@@ -144,7 +151,9 @@ function unheardOf({ operation, seenForMs }: HostOperationView): OperationUpdate
   if (cancelledBy !== undefined) return failed("it was cancelled");
   if (kind === "restore-adopt" && phase === ONLY_COPY) return null;
   if (phase !== "starting")
-    return failed(`${kind === "restore" ? "it was forgotten, or " : ""}the supervisor was restarted`);
+    return failed(
+      `${kind === "restore" ? "it was cancelled with 'guacamole restore forget', or " : ""}the supervisor was restarted`,
+    );
   const [waitMs, message] = UNHEARD[kind];
   return seenForMs < waitMs ? null : failed(message);
 }

@@ -71,7 +71,7 @@ export function decidePausedUpgrade(view: ClusterView, reign: Reign): ClusterDec
       const names = missing.map((id) => memberName(view.state, id)).join(", ");
       return waitedMs(view, upgrade.operationId) < STEP_MS_MAX + 2 * (made?.tookMs ?? 0)
         ? hold("major-relinking", names)
-        : undo(upgrade, `${names} did not relink in time`);
+        : undo(upgrade, `${names} did not finish linking the data files in time`);
     }
     case "ending":
       return decideEnding(view, reign, upgrade);
@@ -137,7 +137,7 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
       return decideRehearsed(view, upgrade);
     case "undoing":
       return serves && reign.epoch > upgrade.epoch
-        ? finish(upgrade.operationId, "failed", `${upgrade.why}. It was undone, and ${serving}`)
+        ? finish(upgrade.operationId, "failed", `${upgrade.why}. The upgrade was undone, and ${serving}`)
         : null;
     case "starting":
       return serves && reign.lineage !== null ? advance(upgrade, { to: "completing" }) : null;
@@ -187,7 +187,7 @@ function decideRehearsed(view: ClusterView, upgrade: MajorUpgrade): ClusterDecis
   const { made, notes = [] } = doneBy(view, upgrade, id, "rehearse") ?? {};
   if (made === undefined) return null;
   const seconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
-  const result = `A copy on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect writes to pause for about ${seconds(made.tookMs + AROUND_MS)}`;
+  const result = `A copy on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect a downtime of about ${seconds(made.tookMs + AROUND_MS)}`;
   return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
@@ -217,12 +217,12 @@ function decideCompleted(
     ...(wayBack == null
       ? []
       : [
-          `${memberName(state, wayBack.memberId)} stays stopped as the way back for ${formatDuration(1_000 * Math.max(0, Math.round((wayBack.untilMs - view.nowWallMs) / 1_000)))} more, or until 'guacamole postgres finish'`,
+          `${memberName(state, wayBack.memberId)} stays stopped, to allow a rollback for ${formatDuration(1_000 * Math.max(0, Math.round((wayBack.untilMs - view.nowWallMs) / 1_000)))} more, or until 'guacamole postgres finish'`,
         ]),
     ...(otherData(state) === null
       ? []
       : [
-          `There is no current second site until ${state.link?.other?.name} has copied anew${wayBackThere(state) === null ? "" : ", which it begins when the way back ends"}`,
+          `The standby cluster ${state.link?.other?.name} is out of date until it has been cloned again${wayBackThere(state) === null ? "" : ", which starts when the rollback window closes"}`,
         ]),
   ];
   return finish(upgrade.operationId, "succeeded", sentences.join(". "));
@@ -272,7 +272,7 @@ function whyLost(view: ClusterView, ids: readonly MemberId[]): string | null {
     return memberById(view.state, id) === undefined || silentMs(view, id) > SILENT_MS_MAX || isBlind;
   };
   const lost = ids.find(isLost);
-  return lost === undefined ? null : `${memberName(view.state, lost)} does not answer`;
+  return lost === undefined ? null : `${memberName(view.state, lost)} is not responding`;
 }
 
 function advance(

@@ -20,15 +20,16 @@ export function decideWayBack(view: ClusterView): ClusterDecision | null {
   const end = (why: string, isOfMember = there !== null) =>
     propose({ kind: "end-way-back", why, ...(isOfMember ? { isOfMember } : {}) }, "way-back-ended");
   const kept = wayBack == null ? null : memberById(view.state, wayBack.memberId);
-  if (kept === undefined || kept?.isLeaving === true) return end("its member is removed");
+  if (kept === undefined || kept?.isLeaving === true)
+    return end("the standby that kept the old data was removed");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   if (reign.fence !== null || primary?.kind !== "primary" || !isHeard(view, reign.primaryId)) return null;
-  if (view.nowWallMs >= untilMs) return end("its time is over", false);
+  if (view.nowWallMs >= untilMs) return end("its time has expired", false);
   if (kept === null || isLeased(spec)) return null;
   const standbys = runningDataMembers(view.state).filter(
     ({ id, data }) => id !== reign.primaryId && data === "ready" && silentMs(view, id) < ABSENT_MS_MAX,
   );
   const isNeeded =
     standbys.length < synchronousStandbysOf(spec) || (primary.commitWaitMs ?? 0) > ABSENT_MS_MAX;
-  return isNeeded ? end("commits need that standby") : null;
+  return isNeeded ? end("that standby is needed for synchronous commits") : null;
 }

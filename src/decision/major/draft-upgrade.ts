@@ -31,10 +31,12 @@ export function draftUpgrade(
       const why = whyNotRelinked(snapshot, member);
       return why === null
         ? []
-        : [`${member.name} ${why}: --clone ${member.name} gives it a new copy afterwards`];
+        : [`${member.name} ${why}: --clone ${member.name} leaves it out, and clones it afterwards`];
     }),
     ...(standbys.length < needed
-      ? [`commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part`]
+      ? [
+          `commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part in the upgrade`,
+        ]
       : []),
   ];
   if (objections.length > 0) return err(objections);
@@ -48,14 +50,14 @@ export function draftUpgrade(
   };
   const ofSite =
     wayBackMs > 0
-      ? `the site ${site} will keep PostgreSQL ${from} for ${formatDuration(wayBackMs)} as a way back, and then copy all data anew`
-      : `the site ${site} will copy all data anew at once`;
+      ? `the site ${site} will keep PostgreSQL ${from} for ${formatDuration(wayBackMs)} to allow a rollback, and will then be cloned again`
+      : `the site ${site} will be cloned again immediately`;
   const wayBack =
     kept !== undefined
-      ? `${kept.name} will stay stopped for ${formatDuration(wayBackMs)} as the way back, so the cluster has one standby less until then`
-      : `there will be no way back${site === undefined ? "" : " on this site"}${wayBackMs > 0 ? ": that takes a standby which commits can do without, and which may become primary" : ""}`;
+      ? `${kept.name} will stay stopped for ${formatDuration(wayBackMs)} to allow a rollback, so the cluster has one standby fewer until then`
+      : `no rollback will be possible${site === undefined ? "" : " on this site"}${wayBackMs > 0 ? ": that needs a standby which can be promoted, and is not required for synchronous commits" : ""}`;
   const clones = cloned.map(
-    ({ name }) => `${name} will get a new copy, and needs PostgreSQL ${to} for it, which is not checked`,
+    ({ name }) => `${name} will be cloned again, and needs PostgreSQL ${to} installed, which was not checked`,
   );
   return ok({ plan, notes: [wayBack, ...(site === undefined ? [] : [ofSite]), ...clones] });
 }
@@ -64,13 +66,13 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
   const { state } = snapshot;
   const { isWritable, reason } = writability(snapshot);
   if (!isWritable) yield `it accepts no writes (${reason})`;
-  else if (from === 0) yield "guacamole does not report on the primary now";
+  else if (from === 0) yield "the primary's PostgreSQL version is not known at the moment";
   else if (to <= from) yield `it runs PostgreSQL ${from}, and ${to} is not newer`;
   if (state.link != null && state.featureLevel < LINKED_UPGRADE_LEVEL)
-    yield "a link to a second site outlasts an upgrade only from guacamole 0.5.0 on. Finish the upgrade of guacamole on both sites first";
+    yield "the link to a standby cluster survives an upgrade only from guacamole 0.5.0 on. Finish the upgrade of guacamole on both sites first";
   const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);
   if (primary?.archiveFailure !== undefined)
-    yield `the archive does not take ${primary.archiveFailure.wal}, and would never get the old major's last WAL`;
+    yield `archiving is failing at ${primary.archiveFailure.wal}, so the old version's last WAL would never be archived`;
   if ((primary?.declared?.pausedSubscriptions ?? []).length > 0)
     yield "subscriptions are paused after a restore. Resume or drop them first";
 }
@@ -80,11 +82,11 @@ function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | nul
   const status = statusOf(snapshot, member.id);
   if (!shouldRun(member)) return "is stopped, or being removed";
   if (delayOf(snapshot.state.spec, member.name) !== null)
-    return "is delayed, and its older state cannot be kept";
-  if (status === null || isUnreachable(snapshot, member.id)) return "does not answer";
+    return "is delayed, and its older data cannot be kept";
+  if (status === null || isUnreachable(snapshot, member.id)) return "is not responding";
   const { postgres } = status;
   const isSound = member.data === "ready" && doubtOfMember(snapshot, member.id) === null;
   if (postgres.kind !== "standby" || postgres.walReceiver?.status !== "streaming" || !isSound)
-    return "does not stream";
+    return "is not streaming";
   return postgres.isPaused === true ? "has paused its replay" : replayObjection(postgres);
 }

@@ -20,9 +20,9 @@ export function decideOtherSystem(
   // Its readers would get data that the cluster has left.
   if (postgres.kind !== "stopped") return act("superseded", { kind: "stop", mode: "immediate" });
   const member = memberById(state, selfId);
-  const why = "its data is of the other major";
+  const why = "its data is from another major version";
   if (member === undefined || member.data === "ready")
-    return wait("data-directory-foreign", `${why}: 'guacamole member reinit NAME' makes a new copy`);
+    return wait("data-directory-foreign", `${why}: 'guacamole member reinit NAME' clones it again`);
   if (!shouldRun(member)) return wait("stopped-by-operator", member.stopped?.reason ?? null);
   return state.reign?.fence === null ? clone(view, why) : wait("waiting-for-primary", why);
 }

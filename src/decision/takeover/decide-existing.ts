@@ -41,7 +41,10 @@ export function decideForeign(
   if (existing === undefined || !isAwaited || existing.systemIdentifier !== systemIdentifier)
     return wait("data-directory-foreign", detail);
   if (existing.serves === "primary")
-    return wait("data-directory-foreign", "its server is a primary, which is neither stopped nor replaced");
+    return wait(
+      "data-directory-foreign",
+      "its PostgreSQL is running as a primary, and guacamole does not stop or replace it",
+    );
   if (reign === null || reign.fence !== null || reign.lineage === null || !isPrimaryReady(view, reign))
     return wait("waiting-for-primary");
   if (isOtherFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");

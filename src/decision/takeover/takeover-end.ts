@@ -33,7 +33,7 @@ export function decideTakeoverEnd(
   const done = [
     serves,
     streaming.length === 0 ? "" : `, and streams to ${namesOf(streaming)}`,
-    late.length === 0 ? "" : `; replaying late, from the archive: ${namesOf(late)}`,
+    late.length === 0 ? "" : `; delayed standbys, replaying from the archive: ${namesOf(late)}`,
   ].join("");
   if (waiting.length === 0) return isProtected ? finish(operationId, "succeeded", done) : null;
   const reasons = waiting.map((member) => whyLeft(view, member, waitedMs(view, operationId)));
@@ -41,7 +41,7 @@ export function decideTakeoverEnd(
     return finish(
       operationId,
       "failed",
-      `${done}, but ${namesOf(waiting)} ${waiting.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} The cluster goes on trying: do not adopt again.`,
+      `${done}, but ${namesOf(waiting)} ${waiting.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} guacamole keeps trying: do not run 'guacamole adopt' again.`,
     );
   if (operation.phase === "cloning") return null;
   const message = `${serves}; waiting until it streams to ${namesOf(waiting)}`;
@@ -61,7 +61,7 @@ function whyLeft(view: ClusterView, { id, name }: Member, passedMs: number): str
     if (detail?.includes(KEPT_AS_IT_IS) === true) return `${name}: ${detail}.`;
     const { existing } = postgres;
     if (existing?.systemIdentifier !== view.state.systemIdentifier || existing.serves === "primary")
-      return `${name}: its data ${KEPT_AS_IT_IS}: it is no standby of the primary. ${TO_HAVE_IT_CLONED}.`;
+      return `${name}: its data ${KEPT_AS_IT_IS}: it is not a standby of the primary. ${TO_HAVE_IT_CLONED}.`;
   }
   // A copy, and the replay after it, may show no progress for long.
   if (work !== null || postgres.kind === "starting") return null;

@@ -13,7 +13,10 @@ export function buildBackupTool(keys: Keys): HostTool | null {
   if (kind === "pgbackrest") {
     for (const key of ["postgres.backup-dir", "backup.wal-dir"])
       if (keys.text(key) !== null)
-        keys.fail(key, "is for pg_basebackup: pgBackRest's own file names its repositories");
+        keys.fail(
+          key,
+          "is only for pg_basebackup: set pgBackRest's repositories in its own configuration file",
+        );
     const stanza = keys.text("backup.stanza");
     if (stanza !== null && !STANZA.test(stanza))
       keys.fail(

@@ -17,7 +17,7 @@ export function chooseLostBackup(
   if (broken !== undefined && (name === undefined || oldest === undefined)) {
     const way =
       oldest === undefined
-        ? "Repair it: no other is there"
+        ? "Repair it: there is no other backup"
         : `Name the one to use with --backup: the newest of the others is ${backups.at(-1)?.name}`;
     return err(`The backup ${broken.name} in ${directory} is damaged: ${broken.why}. ${way}.`);
   }
@@ -34,7 +34,7 @@ export function chooseLostBackup(
   const backup = chooseBackup(named, aim, undefined, null);
   if (backup === null)
     return err(
-      `No backup that fits ended before the target: ${named[0]?.name} ended at ${toInstant(named[0]?.endedAtMs ?? 0)}.`,
+      `No suitable backup ended before the target: ${named[0]?.name} ended at ${toInstant(named[0]?.endedAtMs ?? 0)}.`,
     );
   if (backup.hasDamagedPages === true && name === undefined) {
     const sound = chooseBackup(
@@ -43,7 +43,7 @@ export function chooseLostBackup(
       undefined,
       null,
     );
-    const other = sound === null ? "" : ` The newest without any is ${sound.name}.`;
+    const other = sound === null ? "" : ` The newest undamaged backup is ${sound.name}.`;
     return err(`The backup ${backup.name} has damaged pages.${other} Name the one to use with --backup.`);
   }
   const idOf = (key: string) => keyIdOf(publicKeyOf(key));
@@ -58,7 +58,7 @@ export function chooseLostBackup(
   const other = chooseBackup(backups.filter(keyOf), aim, undefined, null);
   return err(
     other === null
-      ? `${why} This key opens no other backup either. The data alone needs no key: see "Without a key" in docs/lost-cluster.md.`
-      : `${why} This key opens another one, with the state of its time: --backup ${other.name}`,
+      ? `${why} This key decrypts no other backup either. The data alone needs no key: see "Without a key" in docs/lost-cluster.md.`
+      : `${why} This key decrypts another backup, which has the cluster state as of that backup: --backup ${other.name}`,
   );
 }

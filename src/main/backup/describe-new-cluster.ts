@@ -13,7 +13,7 @@ import type { MemberConfig } from "../config/config.ts";
 
 /** For a recovery that is no drill. Without a listing, a command that has failed for a moment looks the same. */
 export function stillArchives(newWal: string): string {
-  return `The old cluster may still run: the archive has ${newWal}, which was not seen there when the recovery began. Two clusters that write to one archive spoil each other's backups.`;
+  return `The old cluster may still run: the archive has ${newWal}, which was not seen there when the recovery began. Two clusters that write to one archive corrupt each other's backups.`;
 }
 
 /** @param usedCommand the `restore_command` of the recovery. */
@@ -42,28 +42,28 @@ export function describeNewCluster(
   const notes = [
     report.target?.kind === "latest"
       ? "WAL that the lost hosts had not archived is lost with its commits. Nothing here shows how much that was."
-      : "All that was written after that is not in this cluster.",
+      : "Nothing that was written after the recovery target is in this cluster.",
     ...(isUnlisted === true
       ? [
           "The archive could not be listed, so its end is not certain: a gap of more than 31 files with little WAL behind it looks like the end. Compare the time of the last commit with what you expect, or set wal-dir under [backup] of guacamole.toml.",
         ]
       : []),
     ...forks.map((fork) => `Not replayed: ${fork}.`),
-    `Spec, tokens and CA are those of ${stateAt}. Make later changes again: a token or certificate that was revoked since is valid again.`,
+    `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
     ...(tokens === ""
       ? []
       : [
-          `These tokens came back: ${tokens}. 'guacamole token revoke NAME' ends one, and 'guacamole confirm recovered-tokens' keeps the rest.`,
+          `These API tokens were restored: ${tokens}. 'guacamole token revoke NAME' revokes one, and 'guacamole confirm recovered-tokens' keeps the rest.`,
         ]),
     ...(countDeclared(spec.declared ?? null) === 0
       ? []
       : [
-          "Declared roles and databases may be older than the data, so their drift is only reported now. 'guacamole role list' and 'guacamole database list' show differences. Declare what is right, and then set declared.drift to what it was.",
+          "The spec's roles and databases may be older than the data, so differences are now only reported, not corrected. 'guacamole role list' and 'guacamole database list' show them. Correct the spec, and then set declared.drift back to its previous value.",
         ]),
     ...(rotated.length === 0
       ? []
       : [
-          `The overlap of a password rotation still runs, and its end closes the older login, also if that was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotated.map(([role]) => role).join(", ")}.`,
+          `A password rotation was in progress at the backup. When its overlap ends, the older login is locked, even if it was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotated.map(([role]) => role).join(", ")}.`,
         ]),
     ...(isDrill === true ? notesOfDrill(newWal) : notesOfSuccessor(state, usedCommand, newWal)),
   ];
@@ -89,9 +89,9 @@ function notesOfDrill(newWal: string | undefined): readonly string[] {
     ...(newWal === undefined
       ? []
       : [
-          `The archive has ${newWal} by now, as it does while a cluster lives. The drill does not have that WAL.`,
+          `The archive has ${newWal} by now, which is normal while the original cluster is running. The drill does not have that WAL.`,
         ]),
-    "This is a drill, and stays one. It archives nothing, makes and removes no backups, runs no hooks and no subscriptions, and sends no notifications.",
+    "This cluster is a drill, and cannot become the live cluster. It archives nothing, makes and removes no backups, runs no hooks and no subscriptions, and sends no notifications.",
     "Do not drop a subscription with SQL: that drops its slot at the publisher. Jobs inside the database, such as those of pg_cron, do run.",
   ];
 }

@@ -72,12 +72,12 @@ export class FromBackup {
     if (this.#question?.key === questionKeyOf(body) && (body.drill === true || !canAsk)) {
       this.#question.answer(body);
       [this.#key, this.#question] = [key, null];
-      this.#tell("making the cluster");
+      this.#tell("creating the cluster");
     }
     if (this.#shown !== null && this.#key === key) return ok(this.#shown);
     if (this.#key !== null && this.#shown?.result === null) {
       const hint =
-        "Run the command with the same options to follow it, or restart guacamole here to give it up.";
+        "Run the command with the same options to follow it, or restart guacamole here to abandon it.";
       return err(
         refusal(409, "operation-running", "A backup is being recovered here, with other options.", hint),
       );
@@ -151,12 +151,12 @@ export class FromBackup {
     if (supervisor === null || restore?.lone?.found === undefined || !(isAwaited || isInPlace))
       throw new NotRecovered(
         "This member belongs to a cluster already.",
-        "'guacamole status' shows it. 'guacamole restore' brings a living cluster's data back.",
+        "'guacamole status' shows it. To restore the data of a running cluster, use 'guacamole restore begin'.",
       );
     if (body.drill === true && consensus.state.isDrill !== true)
       throw new NotRecovered(
-        "An earlier run without --drill has made this cluster, so it is no drill.",
-        "If the old cluster lives, stop guacamole and PostgreSQL here at once, empty this host, and run the command again.",
+        "An earlier run without --drill created this cluster, so it is not a drill.",
+        "If the old cluster is still running, stop guacamole and PostgreSQL here at once, empty this host, and run the command again.",
       );
     if (isAwaited) {
       this.#tell("starting PostgreSQL with the recovered data");

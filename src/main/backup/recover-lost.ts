@@ -177,7 +177,7 @@ async function recoverBegun(
       "The spec in the backup has no restore_command, so the WAL after the backup cannot be fetched.",
       "Name the archive with --archive-dir or --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
     );
-  onProgress("asking the addresses of the former members");
+  onProgress("checking whether any former member is still running");
   await requireLost(state, body);
   const plan = {
     tool: withArchiveOf(
@@ -216,18 +216,18 @@ export function restoreCommandFor(
 function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
   if (state?.reign == null)
     throw new NotRecovered(
-      "The state in the backup is of a cluster without data.",
+      "The cluster state in the backup is from before PostgreSQL was initialized.",
       "Name another backup with --backup.",
     );
   if (state.featureLevel > FEATURE_LEVEL)
     throw new NotRecovered(
-      `The backup is of a later release of guacamole than ${version}.`,
+      `The backup is from a later release of guacamole than ${version}.`,
       "Install the release that the lost hosts ran.",
     );
   const wanted = config.founding?.clusterName ?? state.name;
   if (wanted === state.name) return state;
   throw new NotRecovered(
-    `The backup is of the cluster '${state.name}', but this host looks for '${wanted}'.`,
+    `The backup is of the cluster '${state.name}', but this host is configured for '${wanted}'.`,
     "Correct [cluster] name in guacamole.toml on all hosts, or name another backup with --backup.",
   );
 }
@@ -240,7 +240,7 @@ async function requireLost(
   const signs = await signsOfLife(state, ignoredAddresses);
   if (signs.length === 0) return;
   throw new NotRecovered(
-    `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to one archive.`,
-    "To practise beside a living cluster, add --drill. A member that is left has newer data: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
+    `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to the same archive.`,
+    "To practise while the cluster is running, add --drill. A surviving member has newer data than the backup: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
   );
 }

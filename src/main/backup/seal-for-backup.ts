@@ -21,7 +21,7 @@ export async function sealForBackup(
     const { path } = await consensus.backup();
     const snapshot = await readFile(path).finally(() => rm(path, { force: true }));
     const state = await sealState({ snapshot, sealedAtMs }, publicKeys);
-    if (state.text.length > SEALED_CHARACTERS_MAX) throw new Error("it is too large");
+    if (state.text.length > SEALED_CHARACTERS_MAX) throw new Error("the cluster state is too large");
     return { state };
   } catch (error) {
     log.error("backup.state-left-out", { why: messageOf(error) });

@@ -12,7 +12,7 @@ export async function tryArchive(
   if ("stanza" in setting) {
     if (tool?.kind !== "pgbackrest") return { problem: null };
     const { program, configFile, stanza } = tool;
-    const other = `guacamole.toml names the stanza ${stanza}, whose backups need their WAL in that stanza`;
+    const other = `guacamole.toml takes backups into the stanza ${stanza}, so WAL must be archived to that stanza`;
     return {
       problem: (stanza ?? setting.stanza) === setting.stanza ? null : other,
       pgbackrest: { program, configFile },
@@ -20,7 +20,7 @@ export async function tryArchive(
   }
   if (tool?.kind === "pgbackrest")
     return {
-      problem: `guacamole.toml names pgBackRest, whose backups need their WAL in ${tool.stanza === null ? "a stanza" : `the stanza ${tool.stanza}`}`,
+      problem: `guacamole.toml takes backups with pgBackRest, so WAL must be archived to ${tool.stanza === null ? "a stanza" : `the stanza ${tool.stanza}`}`,
     };
   const { understands = [] } = await ask(supervisor, { kind: "look", wantsKinds: true, isPatient: true });
   if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR };

@@ -80,7 +80,7 @@ function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): st
   const contents = inspectDataDirectory(dataDirectory, majorOfData(dataDirectory) ?? 0);
   if (contents.kind === "absent") return `there is no data in ${dataDirectory}`;
   if (contents.kind === "foreign")
-    return `it is released already, or never was guacamole's: ${contents.detail}`;
+    return `it is released already, or was never managed by guacamole: ${contents.detail}`;
   const paths = statePaths(dataDirectory);
   if (existsSync(paths.rewindMarkFile) || existsSync(paths.cloneMarkFile))
     return "its data is incomplete, because a rewind or a clone was interrupted: start guacamole, which completes it";
@@ -91,7 +91,7 @@ function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): st
   if (wasRemoved(database)) return null;
   const { state } = inspectStore(database);
   if (state === null || state.members.length === 1 || (state.pauses ?? []).length > 0) return null;
-  return "the other members would replace this PostgreSQL when it stops. Start guacamole, run 'guacamole pause --reason …', and stop it again";
+  return "the other members would fail over from this PostgreSQL when it stops. Start guacamole, run 'guacamole pause --reason …', and stop it again";
 }
 
 /** PostgreSQL, and then the supervisor, which would start it again. The lock shows that none is left. */

@@ -58,7 +58,7 @@ export function formerOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): Former {
 export function whyNotToDebian({ debian, outgrown }: Former): string | null {
   const kept = outgrown.find(({ isWritable }) => !isWritable);
   if (kept !== undefined)
-    return `this user may not rename ${kept.file}, by which a purge of the former major would delete the data: run this command as root`;
+    return `this user may not rename ${kept.file}, through which purging the former major version's package would delete the data: run this command as root`;
   if (debian === null || (debian.isWritable && debian.start.isWritable)) return null;
   return `this user may not write the configuration to ${dirname(debian.file)}, where Debian's tools read it: run this command as root`;
 }

@@ -54,7 +54,7 @@ export function whyNotSegment(
   form: WalForm,
 ): string | null {
   const { segmentBytes, pageBytes } = form;
-  if (statSync(file).size !== segmentBytes) return `it has not ${segmentBytes} bytes`;
+  if (statSync(file).size !== segmentBytes) return `its size is not ${segmentBytes} bytes`;
   const fetched = openIfThere(file);
   const present = own === null ? null : openIfThere(own);
   try {
@@ -63,14 +63,14 @@ export function whyNotSegment(
     readSync(fetched, header, 0, header.length, 0);
     const numbers = new DataView(header.buffer, header.byteOffset);
     if (String(numbers.getBigUint64(LONG_HEADER.systemAt, IS_LITTLE)) !== systemIdentifier)
-      return "it is WAL of another system";
+      return "it is WAL of another cluster";
     if (!hasPageAt(fetched, 0, startLsn) || numbers.getUint32(LONG_HEADER.timelineAt, IS_LITTLE) > timeline)
-      return "it holds other WAL than its name says";
+      return "its contents do not match its name";
     if (!hasPageAt(fetched, segmentBytes - pageBytes, startLsn) && !endsWithSwitch(fetched, startLsn, form))
       return "it is not complete";
     return present === null || isContinued(present, fetched, startLsn, form)
       ? null
-      : "its beginning is other WAL than this member has";
+      : "its beginning differs from this member's WAL";
   } finally {
     for (const each of [fetched, present]) if (each !== null) closeSync(each);
   }

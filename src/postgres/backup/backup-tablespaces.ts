@@ -32,7 +32,7 @@ export function locationsOf(dataDirectory: string): Locations {
 export function whyNotMappable(locations: Locations): string | null {
   const [oid, location] = [...locations].find(([, each]) => !isAbsolute(each)) ?? [];
   if (oid === undefined) return null;
-  return `pg_tblspc/${oid} is a relative link, to ${location}. Move that tablespace to a directory outside the data, and link to it by its whole path`;
+  return `pg_tblspc/${oid} is a relative link, to ${location}. Move that tablespace to a directory outside the data, and link to it by its absolute path`;
 }
 
 /**

@@ -123,7 +123,7 @@ export async function checkFiles(
   if (!isChanged) throw new Error(`pg_verifybackup failed: ${damage}`);
   throw new FaultFound(
     "files",
-    `the backup is not as it was made: ${damage}. Check its storage, and make a new one with 'guacamole backup create'`,
+    `the backup's files do not match its manifest: ${damage}. Check its storage, and make a new one with 'guacamole backup create'`,
   );
 }
 
@@ -416,7 +416,7 @@ async function checkQueries(
   }
   if (failed.length === 0) return { passed: checks.length === 1 ? "1 query" : `${checks.length} queries` };
   throw new Error(
-    `${someOf(failed)}. Run it on the primary: if it is not true there either, mend the data or backups.rehearsal.checks in the spec`,
+    `${someOf(failed)}. Run it on the primary: if it is not true there either, fix the data or backups.rehearsal.checks in the spec`,
   );
 }
 

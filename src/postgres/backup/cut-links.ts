@@ -42,10 +42,10 @@ function requireOwnTablespaces(copy: string, memberData: string): void {
   const members = tablespacesOf(memberData);
   for (const place of tablespacesOf(copy)) {
     if (members.includes(place))
-      throw new Error(`the backup has a tablespace in ${place}, which it would share with the present data`);
+      throw new Error(`the backup has a tablespace in ${place}, which it would share with the current data`);
     if (isWithin(place, copy))
       throw new Error(
-        `the tablespace in ${place} lies inside the data. Move it to its own directory, and change its link in pg_tblspc`,
+        `the tablespace in ${place} is inside the data directory. Move it to its own directory, and change its link in pg_tblspc`,
       );
   }
 }

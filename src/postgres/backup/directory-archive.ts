@@ -67,7 +67,7 @@ export function fetchFile(directory: string, name: string, target: string): bool
   if (source === null) {
     requireArchive(directory);
     if (lstatSync(join(directory, name), { throwIfNoEntry: false })?.isSymbolicLink())
-      throw new Error(`${join(directory, name)} is a link that leads nowhere`);
+      throw new Error(`${join(directory, name)} is a broken symbolic link`);
     return false;
   }
   try {
@@ -168,7 +168,7 @@ function requireNotForeign(file: string, directory: string): void {
   if (systemOf(join(directory, before)) === system) return;
   const foreign = foreignSegmentIn(directory, system);
   if (foreign !== null)
-    throw new Error(`${directory} is the archive of another cluster: it has ${foreign} of that one`);
+    throw new Error(`${directory} is the archive of another cluster: it contains that cluster's ${foreign}`);
 }
 
 /** The system identifier in a segment. Null: the file is missing, or is no whole segment. */

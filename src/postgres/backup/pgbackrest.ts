@@ -236,7 +236,7 @@ export function stanzasInInfo(tool: PgBackRest, output: string): readonly Reposi
 export function withoutHeaders(message: string): string {
   // The rest is what the wrong key has made of the file.
   if (/^\[(?:Crypto|Format)Error\] unable to load info file/.test(message))
-    return "its info file cannot be deciphered: repo-cipher-pass or repo-cipher-type is wrong, or the file is damaged";
+    return "its info file cannot be decrypted: repo-cipher-pass or repo-cipher-type is wrong, or the file is damaged";
   const [first = "", ...parts] = message.split(/:?\n\*\*\* /);
   const code = /<Code>(\w+)</.exec(parts.join())?.[1];
   return code === undefined ? first : `${first}: ${code}`;
@@ -245,7 +245,7 @@ export function withoutHeaders(message: string): string {
 function parseInfo(output: string): readonly InfoStanza[] {
   // A system identifier has more digits than a number keeps. A message may have raw bytes, as a wrong passphrase makes them.
   const info = parseJson(output.replaceAll(/\p{Cc}/gu, " ").replace(/(?<=[{,]"system-id":)\d+/g, '"$&"'));
-  if (!Array.isArray(info)) throw new Error("pgBackRest's info is no list of stanzas");
+  if (!Array.isArray(info)) throw new Error("pgBackRest's info is not a list of stanzas");
   return info;
 }
 

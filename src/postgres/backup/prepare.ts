@@ -26,6 +26,6 @@ export async function prepare(sql: postgres.Sql, what: Preparation, point?: stri
   else await sql.unsafe("CHECKPOINT");
   const [row] = await sql.unsafe<{ lsn: string; wal: string }[]>(isClosing ? SWITCH : POSITION);
   const lsn = parseLsn(row?.lsn ?? "");
-  if (row === undefined || !lsn.ok) throw new Error("PostgreSQL does not say where its WAL ends");
+  if (row === undefined || !lsn.ok) throw new Error("PostgreSQL did not report its current WAL position");
   return { wal: row.wal, lsn: lsn.value };
 }

@@ -67,7 +67,7 @@ export function failureIn(log: string, tablespaceAdvice: string): string {
   if (created !== undefined && why.includes('"pg_tblspc/'))
     return `${LATER_TABLESPACE}. Its directory ${created} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
-    return `the backup is of another history than the target (${why}). Choose a backup from before the two parted`;
+    return `the backup is not on the target's timeline (${why}). Choose a backup from before the timelines diverged`;
   if (why.includes("before consistent recovery point"))
     return `the backup ended after the target (${why}). Choose an earlier backup`;
   return why;

@@ -21,5 +21,5 @@ export async function runArchiveCommand(run: ArchiveRun): Promise<string | null>
   const ran = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path });
   if (ran.ok) return null;
   appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${ran.error.message}\n`, { mode: 0o600 });
-  return `archive_command failed for ${wal} (${logFile} has what it said)`;
+  return `archive_command failed for ${wal} (${logFile} has its output)`;
 }

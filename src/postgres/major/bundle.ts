@@ -172,5 +172,6 @@ export async function* readBundle(pieces: AsyncIterable<Buffer>, sha256: string)
       rest = rest.subarray(end);
     }
   }
-  if (hash.digest("hex") !== sha256) throw new Error("the bundle from the primary has another checksum");
+  if (hash.digest("hex") !== sha256)
+    throw new Error("the upgraded files received from the primary have a wrong checksum");
 }

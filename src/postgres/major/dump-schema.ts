@@ -15,10 +15,10 @@ const LOOK_MS = 20;
 const ATTEMPTS = 3;
 
 const WHY_NOT: Readonly<Record<string, string>> = {
-  code: "that may run code of roles that are no superusers, which only --rehearse and the upgrade's own checks do",
+  code: "that may run code owned by non-superuser roles, which only --rehearse and the upgrade's own checks do",
   crowded:
     "pg_dump would take more than half of the server's locks. Raise max_locks_per_transaction: pg_upgrade needs a lock for each table, too",
-  locked: "other sessions have needed the locks that pg_dump takes, or the whole database",
+  locked: "other sessions needed the locks that pg_dump takes, or exclusive access to the database",
 };
 
 /** The dump gets the snapshot in which the authors were looked for, so no later function gets into it. */

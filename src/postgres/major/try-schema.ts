@@ -60,9 +60,9 @@ export async function trySchema(trial: SchemaTrial): Promise<readonly string[]> 
       const why = messageOf(error);
       if (program.signal.aborted || refusals.includes(why)) throw error;
       if (error instanceof SchemaRefused && refusals.push(why) < TRIALS_MAX) continue;
-      const cause = error instanceof SchemaRefused ? "it has changed during each trial" : told(why);
+      const cause = error instanceof SchemaRefused ? "the schema changed during every attempt" : told(why);
       return [
-        `the schema could not be tried on PostgreSQL ${made.programs.major}, so pg_upgrade may still refuse it: ${cause}`,
+        `the schema could not be tested on PostgreSQL ${made.programs.major}, so pg_upgrade may still refuse it: ${cause}`,
       ];
     } finally {
       await rm(place, { recursive: true, force: true });
@@ -125,7 +125,7 @@ async function tryIn(place: string, trial: SchemaTrial): Promise<readonly string
     `PostgreSQL ${major} accepts the roles, and the schema of ${databases.length - leftOut.length} of ${databases.length} databases`,
     ...[...Map.groupBy(leftOut, ({ why }) => why)].slice(0, NAMED_MAX).map(([why, all]) => {
       const names = all.slice(0, NAMED_MAX).map(({ database }) => database);
-      return `the schema of ${names.join(", ")}${all.length > NAMED_MAX ? " and more" : ""} was not tried: ${why}`;
+      return `the schema of ${names.join(", ")}${all.length > NAMED_MAX ? " and more" : ""} was not tested: ${why}`;
     }),
   ];
 }

@@ -89,7 +89,7 @@ export async function readExistingServer(
   const databases = asked.value.lines.map((line) => parseJson(line) as OfDatabase);
   const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
   const unread = closedWithUnlogged.map((name) => ({
-    name: `those in ${name}, which takes no connections`,
+    name: `those in ${name}, which does not allow connections`,
     isFilled: true,
   }));
   return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
@@ -114,5 +114,5 @@ export function ask(
 export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
   const written = await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
   if (!written.ok && written.error.hasTimedOut)
-    throw new Error(`its checkpoint has not ended: ${written.error.why}`);
+    throw new Error(`the server's checkpoint did not finish: ${written.error.why}`);
 }

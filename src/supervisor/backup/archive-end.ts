@@ -123,7 +123,7 @@ export async function whyNotTheEnd(
   const [next, nextTimeline] = [nameAt(stepped(1)), (highest + 1) as TimelineId];
   const late = (name: string): Probe => [
     name,
-    `${ended}, but restore_command now returns ${name}: it has failed before, or a server still archives`,
+    `${ended}, but restore_command now returns ${name}: the command failed earlier, or a server is still archiving`,
   ];
   const gap = (lacking: string, name: string): Probe => [
     name,
@@ -159,7 +159,7 @@ export async function whyNotTheEnd(
 
 /** For a recovery that has reached its target: a timeline that was not seen may have that moment too, and its number is taken. */
 export async function whyMoreTimelines(archive: Archive, timelines: Timelines): Promise<Doubt | null> {
-  const seen = `timeline ${timelines.highest} was taken for the newest`;
+  const seen = `timeline ${timelines.highest} was assumed to be the newest`;
   const probes = laterHistories(timelines).map(
     (name): Probe => [name, `${seen}, but restore_command now returns ${name}`],
   );
@@ -192,7 +192,7 @@ async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise
     if (typeof answer === "string") return { why };
     if (!isNotFound(answer, name.endsWith(".history") ? noHistory : noSegment))
       return {
-        why: `the archive may have ${name}, damaged or unreadable: restore_command ${endOf(answer)} for it, and does not answer as for a file that does not exist`,
+        why: `the archive may have ${name}, damaged or unreadable: restore_command ${endOf(answer)} for it, which differs from its result for a missing file`,
         said: answer.said,
       };
   }
@@ -239,7 +239,7 @@ async function whyListed(
     return unread === undefined ? null : { why: `${ended}, but the archive's listing has ${unread}` };
   } catch (error) {
     return {
-      why: `the archive cannot be listed where [backup] of guacamole.toml says, so its end is not known: ${messageOf(error)}`,
+      why: `the archive cannot be listed at the location under [backup] in guacamole.toml, so its end is not known: ${messageOf(error)}`,
     };
   }
 }

@@ -76,7 +76,7 @@ export class ArchiveFiles {
   check({ ancestors, ...request }: Omit<SupervisorRequest<"check-wal">, "kind">): Promise<string | null> {
     return this.#withFetched(request, (fetched, system) =>
       fetched === null
-        ? "the command fails, or brings no file"
+        ? "the command fails, or returns no file"
         : whyNotWal(fetched, request.wal, ancestors, system),
     );
   }
@@ -113,7 +113,7 @@ export class ArchiveFiles {
     const path = `${OFFERED}/${wal}`;
     const [own, copy] = [join(dataDirectory, "pg_wal", wal), join(dataDirectory, path)];
     if (!existsSync(own)) return "not-here";
-    if (this.#isOffering) throw unavailable("another file is being offered to the archive");
+    if (this.#isOffering) throw unavailable("another file is being archived");
     this.#isOffering = true;
     try {
       if (!(await this.#isReached(request))) return "away";
@@ -173,5 +173,5 @@ function whyNotWal(file: string, wal: string, ancestors: readonly Ancestor[], sy
   if (isPlaceholder(file) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal))) return null;
   const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
   const isSame = isSameJson(parseTimelineHistory(readFileSync(file, "utf8")), parents);
-  return isSame ? null : "it is not the history of this cluster's timeline";
+  return isSame ? null : "it is not the history file of this cluster's timeline";
 }

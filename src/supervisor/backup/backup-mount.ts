@@ -20,7 +20,7 @@ export async function requireMounted(file: string, directory: string): Promise<v
   const before = read.value as BackupPlace | null;
   if (before?.directory === now.directory && now.mountPoint.length < before.mountPoint.length)
     throw new Error(
-      `${before.mountPoint} is not mounted, and the backups were there. Mount it, or remove ${file} if backups are to go to the disk below`,
+      `${before.mountPoint} is not mounted, and the backups were there. Mount it, or remove ${file} to store backups on the underlying disk`,
     );
   if (!isSameJson(before, now)) writeDurably(file, `${JSON.stringify(now)}\n`);
 }

@@ -18,7 +18,7 @@ export async function whyNoRoom(directory: string, bytes: number): Promise<strin
   const reserve = Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, RESERVE_SHARE * blocks * bsize));
   if (bavail * bsize >= bytes + reserve) return null;
   const needed = bytes === 0 ? "" : `the backup takes ${renderBytes(bytes)}, `;
-  return `there is too little room in ${directory}: ${needed}${renderBytes(bavail * bsize)} are free, and ${renderBytes(reserve)} stay free for the cluster. Remove old backups, or make that disk larger`;
+  return `there is not enough free space in ${directory}: ${needed}${renderBytes(bavail * bsize)} are free, and ${renderBytes(reserve)} must stay free for the cluster. Remove old backups, or make that disk larger`;
 }
 
 /** @param walDirectory the archive. Null: it may be anywhere. */

@@ -78,11 +78,12 @@ export class Fetching {
   async #requireWorth(bytes: number): Promise<void> {
     const why =
       (await freeBytesIn(this.#walDirectory)) < 2 * bytes
-        ? "there is too little room for the WAL"
+        ? "there is not enough free space for the WAL"
         : bytes > (await bytesIn(this.#parts.paths.dataDirectory))
-          ? "the WAL is more than the data"
+          ? "the missing WAL is larger than the data, so a clone copies less"
           : null;
-    if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
+    if (why !== null)
+      throw new RequestRefused("program-failed", `WAL was not fetched from the archive: ${why}`);
   }
 
   async #bring(
@@ -109,7 +110,7 @@ export class Fetching {
     const why =
       isFetched && existsSync(file)
         ? whyNotSegment(file, segment, control.systemIdentifier, own, form)
-        : "the archive does not give it";
+        : "restore_command does not return it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);
   }

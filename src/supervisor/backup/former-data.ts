@@ -54,7 +54,7 @@ async function placeOf(path: string): Promise<string> {
   const place = await unlessMissing(realpath(path));
   if (place !== null) return place;
   if ((await unlessMissing(lstat(path))) !== null)
-    throw new Error(`the link ${path} leads to nothing: mount its disk, or make the directory`);
+    throw new Error(`the link ${path} is broken: mount its disk, or make the directory`);
   return join(await placeOf(dirname(path)), basename(path));
 }
 

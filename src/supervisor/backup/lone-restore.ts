@@ -103,7 +103,7 @@ async function recoverToEnd(
   const history = chooseHistory(timelines, plan.timeline ?? highest, backup);
   const forks = (await timelinesThatWentOn(archive, history, backup.timeline)).map(
     ({ timeline, endLsn }) =>
-      `timeline ${timeline} goes on in the archive after ${formatLsn(endLsn)}, where the history of timeline ${history.timeline} leaves it, as after a restore (--timeline ${timeline} follows it)`,
+      `timeline ${timeline} continues in the archive after ${formatLsn(endLsn)}, where timeline ${history.timeline} or its ancestor branches off, as happens after a restore (--timeline ${timeline} follows it)`,
   );
   if (forks.length > 0 && request.target.kind === "time" && plan.timeline === undefined)
     throw new Error(
@@ -145,9 +145,9 @@ async function recoverToEnd(
   const { why: short, said = commandOutputIn(log) ?? "" } = doubt;
   if (request.acceptsShorter === true)
     return { ...found, missing: recovered.missing === null ? short : `${recovered.missing}; ${short}` };
-  const ifAlive = isOvertaken ? ". If the cluster lives and this is a drill, add --drill" : "";
+  const ifAlive = isOvertaken ? ". If the cluster is still running and this is a drill, add --drill" : "";
   throw new CommandFailed(
-    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest${ifAlive}${otherWays}`,
+    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to continue without the missing WAL${ifAlive}${otherWays}`,
     said,
   );
 }

@@ -62,7 +62,7 @@ async function ask(command: readonly string[], dataDirectory: string, signal?: A
   if (ran.ok) return ran.value.stdout.trim();
   throw new Error(
     ran.error.hasTimedOut
-      ? `pgBackRest's repository has not answered for ${INFO_STILL_MS / SECOND_MS} seconds`
+      ? `pgBackRest's repository has not responded for ${INFO_STILL_MS / SECOND_MS} seconds`
       : ran.error.message,
   );
 }
@@ -217,9 +217,9 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
     ({ backup }) => backup.name === said.label,
   )?.backup;
   if (made === undefined)
-    throw new Error(ran.ok ? "pgBackRest has ended well, but does not list the backup" : ran.error.message);
+    throw new Error(ran.ok ? "pgBackRest reported success, but does not list the backup" : ran.error.message);
   if (!ran.ok && !ran.error.wasCancelled)
-    throw new Error(`${made.name} is complete, but after it ${ran.error.message}`);
+    throw new Error(`${made.name} is complete, but afterwards ${ran.error.message}`);
   if (made.hasDamagedPages === true) job.onRemark(await describeDamage(tool, job, made.name));
   // Whoever learns that the backup is complete can restore to that moment.
   await clock.sleep(Math.min(SECOND_MS, Math.max(0, made.endedAtMs - clock.wallMs())));
@@ -232,7 +232,7 @@ function soundType({ type, unsound = [], onRemark }: BackupJob, backups: readonl
     .at(-1)
     ?.find(({ name }) => unsound.includes(name));
   if (type === "full" || failed === undefined) return type;
-  onRemark(`It is a full one, because a rehearsal has failed on the files of ${failed.name}`);
+  onRemark(`It is a full backup, because a restore test has failed on the files of ${failed.name}`);
   return "full";
 }
 

@@ -59,12 +59,15 @@ const STILL_MS_MAX = 3_600_000;
 /** A postmaster kills its children five seconds after an immediate stop. */
 const QUIT_MS_MAX = 7_000;
 const OTHER_DISK =
-  "Make room, or name a directory on another disk as rehearsal-dir under [backup] in guacamole.toml";
+  "Free some space, or name a directory on another disk as rehearsal-dir under [backup] in guacamole.toml";
 
 /** @param shutdown ends a rehearsal, as the end of the supervisor does. A removal goes on. */
 export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Promise<void> {
   const cancel = new AbortController();
-  const interrupt = () => cancel.abort(new Error("its process was asked to end. Begin it again"));
+  const interrupt = () =>
+    cancel.abort(
+      new Error("the restore test's process was told to stop. Run 'guacamole backup rehearse' again"),
+    );
   if (shutdown.aborted) interrupt();
   shutdown.addEventListener("abort", interrupt);
   const tell = (news: News): void => {
@@ -143,7 +146,9 @@ async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string
   if (!existsSync(parent))
     throw new Error(`the rehearsal-dir ${parent} does not exist. Is its disk mounted?`);
   if (isWithin(parent, paths.dataDirectory))
-    throw new Error(`the rehearsal-dir ${parent} lies in PostgreSQL's data, which clones and backups copy`);
+    throw new Error(
+      `the rehearsal-dir ${parent} is inside PostgreSQL's data directory, which clones and backups copy`,
+    );
   requireRoom(parent, backup.bytes + MARGIN_BYTES);
   mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(paths.stateDirectory))
@@ -162,7 +167,7 @@ async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string
     const text = await measured.describe(phase);
     if (measured.stillMs > STILL_MS_MAX)
       throw new Error(
-        `it stood still for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
+        `the restore test made no progress for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
       );
     if (text !== null && present === phase) onProgress(phase, text);
   };
@@ -198,6 +203,6 @@ function requireRoom(place: string, bytes: number): void {
   const lack = lackOf({ ...room, freeInodes: ffree, totalInodes: files }, false);
   if (lack === null) return;
   const left = lack === "bytes" ? renderBytes(freeBytes) : `${ffree} inodes`;
-  const what = bytes === 0 ? "it was stopped" : `the copy takes about ${renderBytes(bytes)}`;
+  const what = bytes === 0 ? "the restore test was stopped" : `the copy takes about ${renderBytes(bytes)}`;
   throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
 }

@@ -29,7 +29,7 @@ export async function rehearseApart(
   onProgress: (progress: Progress) => void,
 ): Promise<Ending> {
   const child = start(parts, job, onProgress);
-  const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not answered for ${formatDuration(SILENT_MS_MAX)}`;
+  const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not responded for ${formatDuration(SILENT_MS_MAX)}`;
   for (;;) {
     const ending = await child.endingWithin(WATCH_MS);
     if (signal.aborted || child.silentMs() > SILENT_MS_MAX) {
@@ -48,7 +48,7 @@ export async function removeApart(parts: RehearsingParts, directory: string): Pr
     const ending = await child.endingWithin(WATCH_MS);
     if (ending !== null) return ending.phase === "failed" ? ending.message : null;
   }
-  return "its disk does not answer";
+  return "its disk is not responding";
 }
 
 function start(
@@ -83,9 +83,12 @@ function start(
       if (news.logged !== undefined) log[news.logged.level](news.logged.event, news.logged.fields);
     },
   })
-    .then((done) => (done.ok ? "it said nothing" : done.error.message), messageOf)
+    .then((done) => (done.ok ? "it printed nothing" : done.error.message), messageOf)
     .then((why) => {
-      ending = told ?? { phase: "failed", message: `its process has ended without a result: ${why}` };
+      ending = told ?? {
+        phase: "failed",
+        message: `the restore test's process ended without a result: ${why}`,
+      };
       wake();
     });
   return {

@@ -32,7 +32,8 @@ const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** Beside the copy. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
-const NOT_THE_BACKUP = "That does not show that the backup is bad: remove the cause, and begin it again";
+const NOT_THE_BACKUP =
+  "This does not mean that the backup is bad: fix the cause, and run 'guacamole backup rehearse' again";
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
@@ -68,7 +69,7 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
   const findings = [files, await checkPages(copy), ...(await checkContents(copy, request.checks))];
-  return `${request.backup.name} was recovered to a restore point of ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
+  return `${request.backup.name} was recovered to a restore point made at ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
 }
 
 function summaryOf(findings: readonly Finding[]): string {
@@ -162,7 +163,7 @@ async function failureOfRecovery(
   const { file } = fault;
   const lastWal = segmentName(point.timeline, (point.lsn - 1) as Lsn, segmentBytes);
   const isRead = fault.isReturned && fault.isCut !== true;
-  const printed = `${logFile} has what the command printed`;
+  const printed = `${logFile} has the command's output`;
   if (!isRead && !(await isLost(fetcherIn(run, request), file, lastWal, segmentBytes)))
     return new Error(`restore_command has failed for ${file}. ${printed}. ${NOT_THE_BACKUP}`);
   const what = fault.isReturned

@@ -96,7 +96,7 @@ async function requireRoom(
   const lack = await firstLack([...needs, { place: dirname(paths.dataDirectory), bytes: rest }]);
   if (lack === null) return;
   throw new Error(
-    `it takes ${Math.ceil(lack.bytes / MEGABYTE)} MB in ${lack.place}, and ${Math.floor(lack.freeBytes / MEGABYTE)} MB are free`,
+    `the backup needs ${Math.ceil(lack.bytes / MEGABYTE)} MB in ${lack.place}, and ${Math.floor(lack.freeBytes / MEGABYTE)} MB are free`,
   );
 }
 
@@ -142,9 +142,9 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   }
   const brought = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
   if (!brought.ok)
-    throw new CommandFailed("the command that brings the backup failed", brought.error.message);
+    throw new CommandFailed("the command that fetches the backup failed", brought.error.message);
   const major = majorOfData(restoreDirectory);
-  if (major === null) throw new Error("the command brought no base backup");
+  if (major === null) throw new Error("the command did not produce a base backup");
   cleanAutoConf(restoreDirectory, TOOLS_RECOVERY);
   await place(
     ["mv"],
@@ -178,7 +178,7 @@ export async function verifyCopy(
   const damage = await verifyFiles({ binDirectory, copy, options, isDataOnly: true, signal });
   if (damage !== null)
     throw new Error(
-      `the backup is not as it was made: ${damage}. Name another backup, or add --skip-verify to take this one with its damage`,
+      `the backup's files do not match its manifest: ${damage}. Name another backup, or add --skip-verify to use this one despite the damage`,
     );
 }
 

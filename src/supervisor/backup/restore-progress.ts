@@ -46,7 +46,7 @@ export class RestoreProgress {
   /** A clause. Null: nothing runs. */
   async describe(phase: RestoreReport["phase"]): Promise<string | null> {
     if (phase !== "copying" && phase !== "recovering") return null;
-    if (phase === "copying" && this.#isCopied) return "all is copied; checking the copy";
+    if (phase === "copying" && this.#isCopied) return "copy complete; verifying it";
     const text = phase === "copying" ? this.#ofCopy() : await this.#ofRecovery();
     const nowMs = this.#clock.nowMs();
     if (text !== this.#last.text) this.#last = { text, sinceMs: nowMs };

@@ -70,7 +70,7 @@ export async function recoverCopy(
   // Somebody may have put WAL there that the archive does not have.
   if (how.target === null && isLinked && !existsSync(join(wal, "archive_status")))
     throw new Error(
-      `pg_wal leads to ${readlinkSync(wal)}, which is no WAL directory: it has no archive_status. Is its disk mounted?`,
+      `pg_wal leads to ${readlinkSync(wal)}, which is not a WAL directory: it has no archive_status. Is its disk mounted?`,
     );
   removeStateFiles(restoreDirectory);
   linkMapped(restoreDirectory);
@@ -80,7 +80,7 @@ export async function recoverCopy(
   requireOfCluster(backup, how.systemIdentifier ?? own?.systemIdentifier);
   if (backup.checkpointTimeline <= (how.givenUpTimeline ?? 0))
     throw new Error(
-      `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay what this site gave up when it gave way to the other one. Choose a backup of a timeline after ${how.givenUpTimeline}`,
+      `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay the diverged WAL that this site discarded when it was demoted. Choose a backup of a timeline after ${how.givenUpTimeline}`,
     );
   const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
   if (how.target === null && existsSync(wal)) {
@@ -121,11 +121,11 @@ export async function recoverCopy(
     new CommandFailed(`${why}. Its log is ${recoveryLogOf(stateDirectory)}`, commandOutputIn(log) ?? "");
   const advice = isBesideData
     ? "Choose an earlier target, or a later backup"
-    : `To go on, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is then unusable, should it come back`;
+    : `To continue, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is unusable after that`;
   const [logged, cut] = [resultIn(log), wrongSizeIn(log)?.why];
   if (cut !== undefined && how.acceptsShorter !== true)
     throw fail(
-      `${cut}. Put a whole copy of it there${how.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
+      `${cut}. Put a complete copy of it there${how.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
     );
   if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
     throw fail(failureIn(log, advice));
@@ -155,7 +155,7 @@ export async function recoverCopy(
   const wayOut =
     how.target === null
       ? ""
-      : ". Check that command on this host, or add --accept-shorter to go without the rest";
+      : ". Check that command on this host, or add --accept-shorter to continue without the missing WAL";
   throw fail(`${missing} (${reached})${wayOut}`);
 }
 

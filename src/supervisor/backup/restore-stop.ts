@@ -47,9 +47,9 @@ export async function whyHalfDropped(
   if (lost.length === 0) return null;
   const read = await readIfKnown(archive, { lsn: endLsn }, "all");
   if (read instanceof UnknownWalFormat)
-    return `${lost.map(describeUnusable).join("; ")}. The target may lie within a DROP: ${read.message}. Restore with an earlier target, or add --accept-shorter to go without it`;
+    return `${lost.map(describeUnusable).join("; ")}. The target may lie within a DROP: ${read.message}. Restore with an earlier target, or add --accept-shorter to continue without it`;
   if (read.endLsn < endLsn)
-    return `${lost.map(describeUnusable).join("; ")}. restore_command has not returned the WAL that shows since when. Try again, or add --accept-shorter to go without it`;
+    return `${lost.map(describeUnusable).join("; ")}. restore_command did not return the WAL that would show when that happened. Try again, or add --accept-shorter to continue without it`;
   const drops = read.effects.filter(({ kind }) => kind === "mark" || kind === "removal");
   // A database is marked before its row is deleted.
   const takes = (drop: (typeof drops)[number], { kind, xid }: Unusable) =>
@@ -59,7 +59,7 @@ export async function whyHalfDropped(
   const taken = lost.filter((object) => drops.some((drop) => takes(drop, object)));
   const earlier =
     first.avoidedAtMs === null ? "an earlier target" : `--to ${new Date(first.avoidedAtMs).toISOString()}`;
-  return `the target lies within a DROP: ${taken.map(describeUnusable).join("; ")}. Restore with ${earlier}, which is before that DROP, or add --accept-shorter to go without it`;
+  return `the target lies within a DROP: ${taken.map(describeUnusable).join("; ")}. Restore with ${earlier}, which is before that DROP, or add --accept-shorter to continue without it`;
 }
 
 /** A restore must not depend on this reading: PostgreSQL recovers WAL of any format by itself. */

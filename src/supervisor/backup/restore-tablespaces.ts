@@ -69,14 +69,14 @@ export function tablespacesIn(
   const advice =
     brought === null
       ? "Make the backup with 'guacamole backup create', or with pg_basebackup --tablespace-mapping"
-      : "The command must bring tablespaces into %p.tablespaces, and link to them: with pgBackRest, add --tablespace-map-all=%p.tablespaces";
+      : "The command must restore tablespaces into %p.tablespaces, and link to them: with pgBackRest, add --tablespace-map-all=%p.tablespaces";
   return [...new Set([...locations.keys(), ...recorded.keys()])].map((oid) => {
     const refuse = (why: string) => new Error(`tablespace ${oid} of the backup ${why}. ${advice}`);
     if (!locations.has(oid)) throw refuse("has no link in pg_tblspc");
     if (!existsSync(join(links, oid))) throw refuse(`is missing in ${locations.get(oid)}`);
     const source = realpathSync(join(links, oid));
     if (used.has(source) || inUse(paths).some((data) => isWithin(source, data)))
-      throw refuse(`is a link to ${source}, which this member's data has`);
+      throw refuse(`is a link to ${source}, which this member's current data uses`);
     if (
       brought !== null &&
       !brought.some((each) => isWithin(source, each) && !lstatSync(each).isSymbolicLink())
@@ -109,7 +109,7 @@ function chooseHome(oid: string, recorded: string | undefined, present: string |
   throw new Error(
     homes.length > 0
       ? `tablespace ${oid} of the backup belongs in ${homes[0]}. Make that directory on each host, for PostgreSQL's system user`
-      : `neither the backup nor the present data says where tablespace ${oid} belongs. Add the line '${oid} /its/directory' to the file ${TABLESPACE_MAP} of the backup, or have --command add it to %p/${TABLESPACE_MAP}`,
+      : `neither the backup nor the current data says where tablespace ${oid} belongs. Add the line '${oid} /its/directory' to the file ${TABLESPACE_MAP} of the backup, or have --command add it to %p/${TABLESPACE_MAP}`,
   );
 }
 

@@ -62,7 +62,8 @@ type Taken = Omit<Other, "isFading">;
 
 /** Only the data from before is left of a restore. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
-const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
+const RECOVERED_FIRST =
+  "the data is still being recovered; 'guacamole restore status' shows when it is ready";
 
 function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
   const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
@@ -101,7 +102,12 @@ export class Restoring {
     killServersIn([restoreDirectory]);
     // What somebody brought here nobody can begin again.
     if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
-    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
+    else
+      this.#job.saveResult({
+        ...kept,
+        phase: "failed",
+        problem: "the restore was interrupted; start it again",
+      });
   }
 
   /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
@@ -212,7 +218,7 @@ export class Restoring {
     const over = {
       phase: "failed",
       problem:
-        "the cluster went on without the restored data, and cloned this member. Begin the restore again",
+        "the cluster continued without the restored data, and cloned this member. Begin the restore again",
     } as const;
     const { takenTimeline, walDirectory, output, ...report } = this.#kept;
     return { ...report, ...(isPassedOver ? over : {}), keptIn };
@@ -245,7 +251,7 @@ export class Restoring {
   }
 
   async #alone(change: () => Promise<void>): Promise<void> {
-    if (this.#isChanging) throw unavailable("another request about a restore is being carried out here");
+    if (this.#isChanging) throw unavailable("another restore request is running on this host");
     this.#isChanging = true;
     try {
       await change();
@@ -275,7 +281,7 @@ export class Restoring {
     const isFound =
       (foundBy !== undefined && phase !== "adopted") || this.#parts.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
-      throw unavailable("a restore is under way here: 'guacamole restore status'");
+      throw unavailable("a restore is under way on this host: see 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))
       throw new RequestRefused(
         "not-empty",
@@ -375,11 +381,11 @@ export class Restoring {
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
       throw unavailable(
-        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget NAME'. To adopt the second, give up the first: 'guacamole member reinit NAME'`,
+        `this member has both unrecognized data in its data directory, and a restored backup in ${this.#paths.restoreDirectory}. To adopt the data directory, remove the backup: 'guacamole restore forget NAME'. To adopt the backup, discard the data directory: 'guacamole member reinit NAME'`,
       );
     if (other !== null && !hasCopy && isGivenUp === true)
       throw unavailable(
-        `its data was given up with 'guacamole member reinit NAME', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
+        `this member's data was discarded with 'guacamole member reinit NAME', and it has no recovered backup. To use that data anyway, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
       );
     if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;
@@ -387,25 +393,29 @@ export class Restoring {
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
       const { output, ...again } = kept;
       this.#recoverFound({ ...again, problem: null });
-      throw unavailable("it is recovered once more first: run the command again then");
+      throw unavailable(
+        "recovery of the data has been restarted: run the command again when it has finished",
+      );
     }
     if (kept?.phase === "recovering") throw unavailable(RECOVERED_FIRST);
     // Its WAL may lie on another disk.
     if (kept?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
       throw unavailable(
-        `no recovered data is here that could be put in place${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
+        `this host has no recovered data to switch to${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
       );
     const timeline = kept.position?.timeline ?? 0;
     // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
     if (timeline <= takenTimeline && kept.foundBy === undefined) {
-      const problem = `the primary has changed since the recovery, and has taken its timeline ${timeline}. Begin the restore again`;
+      const problem = `the primary has changed since the recovery, and has used its timeline number ${timeline}. Begin the restore again`;
       this.#job.save({ ...kept, phase: "failed", problem });
       throw unavailable(problem);
     }
     this.#parts.data.requireRenamable();
     const { walDirectory } = kept;
     if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
-      throw unavailable(`the WAL cannot change places, since ${dirname(walDirectory)} is not writable`);
+      throw unavailable(
+        `the WAL directory cannot be swapped, because ${dirname(walDirectory)} is not writable`,
+      );
     // It refuses to end a primary: only a standby's data is replaced.
     await this.#parts.endStandby();
     await this.#parts.pledge(epoch);
@@ -422,7 +432,10 @@ export class Restoring {
     const { fencing, data, installation } = this.#parts;
     // Members of 0.3.0 name no doubt.
     const why =
-      doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
+      doubt ??
+      (fencing.current.newestEpoch === EPOCH_ZERO
+        ? "guacamole's fencing record for this data is missing"
+        : null);
     const contents = data.contents();
     if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
@@ -434,8 +447,10 @@ export class Restoring {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
-      throw unavailable("the restored data is not the cluster's yet: both are kept");
-    this.#job.abort(new Error("it was forgotten"));
+      throw unavailable(
+        "the cluster has not switched to the restored data yet, so both it and the previous data are kept",
+      );
+    this.#job.abort(new Error("it was cancelled with 'guacamole restore forget'"));
     // It would write into the directory that is being removed.
     await this.#job.ended();
     // First: half a copy is never adopted.
@@ -452,7 +467,7 @@ export class Restoring {
   noteReplaced(): void {
     const kept = this.#kept;
     if (kept?.phase === "moving")
-      this.#job.save({ ...kept, phase: "failed", problem: "a clone has replaced it" });
+      this.#job.save({ ...kept, phase: "failed", problem: "a clone has replaced the restored data" });
   }
 
   /** This server is about to be promoted. It takes a number above `taken`, and with restored data one that the cluster has not used. */

@@ -92,7 +92,7 @@ export class UnarchivedWal {
       if (result === "same" || result === "other") return result;
       throw new RequestRefused(
         "program-failed",
-        `the archive does not return ${wal} after archive_command (${paths.postgresLogFile} has what that said if it failed)`,
+        `the archive does not return ${wal} after archive_command (${paths.postgresLogFile} has its output if it failed)`,
       );
     } finally {
       if (isLinked) {

@@ -17,12 +17,12 @@ export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): P
   const { length } = isPrimary ? (await waitingWal(job)).waiting : [];
   if (length > WAITING_MAX)
     throw new Error(
-      `${length} WAL files wait for the archive, and writes would pause until it has them. Wait until it has caught up`,
+      `${length} WAL files are waiting to be archived, which would prolong the downtime. Wait until archiving has caught up`,
     );
   const [kept] = (await job.inherited.unarchived.list()).files;
   if (kept !== undefined)
     throw new Error(
-      `${kept.wal} from its time as primary is not known to be in the archive. Try again when that has taken a later file`,
+      `${kept.wal} from this member's time as primary may not be archived yet. Try again once a later WAL file has been archived`,
     );
 }
 
@@ -64,11 +64,11 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
     if (failure === null) inherited.mark({ kind: "mark-wal", wal, as: "archived" });
     // Many commands refuse a file that an earlier primary has archived.
     else if (answer !== "absent" && earlier.includes(wal))
-      notes.push(`of an earlier primary's WAL, ${failure}`);
-    else throw new Error(`the old major's last WAL is not archived: ${failure}`);
+      notes.push(`WAL of an earlier primary was not archived: ${failure}`);
+    else throw new Error(`the old version's last WAL is not archived: ${failure}`);
   }
   const took = formatDuration(Math.round(clock.nowMs() - fromMs));
-  return [...notes, `the old archive was given the last WAL in ${took}`];
+  return [...notes, `the old version's last WAL was archived in ${took}`];
 }
 
 /** Wherever it is set. Empty: there is none. */

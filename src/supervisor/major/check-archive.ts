@@ -47,7 +47,7 @@ export async function checkArchive(
   if (directory !== null) await beginArchive(directory);
   for (const wal of [FIRST_HISTORY, lastArchived])
     if (wal !== null && (await isReturned(job, restoreCommand, wal)))
-      throw new Error(`the new archive has ${wal} already. Name an empty place`);
+      throw new Error(`the new archive has ${wal} already. Give an empty archive`);
   await requireArchiving(job, archiveCommand, restoreCommand);
   const walDirectory = directory === null && tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
   return [
@@ -55,7 +55,7 @@ export async function checkArchive(
     ...(walDirectory === null
       ? []
       : [
-          `wal-dir under [backup] of guacamole.toml names ${walDirectory}. When the way back has ended, name the new archive there, or in 'guacamole backup set --archive-dir'. Until then the retention removes nothing, and 'guacamole status' warns`,
+          `wal-dir under [backup] of guacamole.toml names ${walDirectory}. Once the rollback window has closed, set the new archive there, or in 'guacamole backup set --archive-dir'. Until then the retention removes nothing, and 'guacamole status' warns`,
         ]),
   ];
 }
@@ -66,7 +66,7 @@ export async function beginArchive(directory: string): Promise<void> {
   if (directory === withoutMajor(directory)) requireArchive(directory);
   else await makeInside(directory);
   const foreign = foreignSegmentIn(directory, null);
-  if (foreign !== null) throw new Error(`the new archive has ${foreign} already. Name an empty place`);
+  if (foreign !== null) throw new Error(`the new archive has ${foreign} already. Give an empty archive`);
   markArchive(directory);
 }
 
@@ -112,7 +112,7 @@ async function requireArchiving(
   }
   if (!(await isReturned(job, restoreCommand, wal)))
     throw new Error(
-      `the new restore_command does not return ${wal}, which the new archive_command has taken`,
+      `the new restore_command does not return ${wal}, which the new archive_command has archived`,
     );
 }
 
@@ -133,6 +133,6 @@ async function requireKnownMajor({ paths, request, signal }: UpgradeJob, program
   await rm(place, { recursive: true, force: true });
   if (tried.ok) return;
   throw new Error(
-    `pgBackRest cannot read data of PostgreSQL ${request.to}, and would archive no WAL. Install a newer one (${tried.error.message.replace(/\s+/g, " ")})`,
+    `pgBackRest cannot read data of PostgreSQL ${request.to}, and would archive no WAL. Install a newer pgBackRest (${tried.error.message.replace(/\s+/g, " ")})`,
   );
 }

@@ -41,9 +41,9 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   await pgUpgrade(run, server.port);
   const tried = isPrimary ? await trySchemaOf(job) : [];
   if (request.isUpgrader !== true) await removeNewData(paths, null);
-  const own = `the subscriptions ${ownSubscriptions.join(", ")} end with the server that they receive from. Stop the writers of their source databases first: if a change is left over, the upgrade is undone`;
+  const own = `the subscriptions ${ownSubscriptions.join(", ")} replicate from this same server, and stop with it. Stop writes to their source databases first: if a change is not yet replicated, the upgrade is undone`;
   const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
-  const fewer = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major, double it`;
+  const fewer = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major version, double it`;
   const losesLocks = isPrimary && locks !== null && installation.major < 19 && request.to >= 19;
   return {
     facts: { ...facts, build: made.build },

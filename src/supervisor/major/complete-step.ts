@@ -31,7 +31,7 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
   ];
   const done = await runProgram({ command, environment: superuserAt(server), ...job.program });
   if (!done.ok)
-    return `statistics are missing until this works: ${shellCommand(command)} (${done.error.message})`;
+    return `planner statistics are missing until this command succeeds: ${shellCommand(command)} (${done.error.message})`;
   return analyzePartitioned(server).then(
     () => null,
     (error: unknown) =>

@@ -16,7 +16,7 @@ export async function upgrade(job: UpgradeJob): Promise<StepResult> {
   const run = runOf(job);
   await requireEnded(job);
   if (!existsSync(run.made.dataDirectory))
-    throw new Error(`${run.made.dataDirectory} has gone since the checks`);
+    throw new Error(`${run.made.dataDirectory} has disappeared since the checks`);
   const doubts = await archiveRest(job);
   const { made, notes } = await upgradeAndBundle(job, run);
   return { made, notes: [...doubts, ...notes] };
@@ -30,7 +30,8 @@ export async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: Upgrad
   await pgUpgrade(run, null);
   const outdated = takeOutdatedExtensions(run.workDirectory);
   const control = await controlOf(programs, dataDirectory);
-  if (control.state !== "shut down") throw new Error(`pg_upgrade has left data that is '${control.state}'`);
+  if (control.state !== "shut down")
+    throw new Error(`pg_upgrade left the new data in the state '${control.state}'`);
   const { manifest, synced } = await describeUpgraded(run.old.dataDirectory, dataDirectory, control, mtimeNs);
   const [bundleHash] = await Promise.all([
     writeBundle(upgradePlaces(paths).bundleFile, dataDirectory, manifest),
@@ -46,7 +47,7 @@ export async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: Upgrad
 export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<StepResult> {
   const { paths, request, signal } = job;
   const { made } = request;
-  if (made === undefined) throw new Error("the primary's new data is not named");
+  if (made === undefined) throw new Error("the request does not identify the primary's upgraded data");
   const old = await requireEnded(job);
   const { newDirectory } = upgradePlaces(paths);
   const wal = presentWalOf(paths);
@@ -61,7 +62,7 @@ export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<
   const { systemIdentifier, hasChecksums } = await controlOf(newPrograms(job), newDirectory);
   // The leader has compared them, unless it is of an earlier release, or `pg_checksums` has run since.
   if (hasChecksums && !old.hasChecksums)
-    throw new Error("it has no data checksums and the primary has. Name it with --clone");
+    throw new Error("this standby has no data checksums, but the primary does. Leave it out with --clone");
   const copied = fetched === 0 ? "" : `, and copied ${fetched} that differed from the primary's`;
   return { made: { ...made, systemIdentifier }, notes: [`has linked ${linked} files of its own${copied}`] };
 }

@@ -60,9 +60,9 @@ export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<
     putInPlace(standIn, walDirectory, () => undefined);
   } catch (cause) {
     const hint = messageOf(cause).includes("EXDEV")
-      ? `. Hard links reach no other disk: move what a symbolic link leads to into its place, or give a standby a new copy with --clone`
+      ? `. Hard links cannot cross file systems: replace the symbolic link with the files that it points to, or have the standby cloned again with --clone`
       : "";
-    throw new Error(`a trial of the standbys' step fails: ${messageOf(cause)}${hint}`, { cause });
+    throw new Error(`a test of linking the standbys' files failed: ${messageOf(cause)}${hint}`, { cause });
   }
   await removeStandIn(paths);
 }
@@ -156,7 +156,7 @@ async function recoverCopy(run: UpgradeRun): Promise<void> {
   } catch (error) {
     if (!messageOf(error).includes("pg_tblspc/")) throw error;
     throw new Error(
-      "a tablespace was created since the last checkpoint, so the copy cannot be recovered beside the data. Run CHECKPOINT on the primary, and rehearse again",
+      "a tablespace was created since the last checkpoint, so the copy cannot be recovered on this host. Run CHECKPOINT on the primary, and repeat the trial upgrade",
       { cause: error },
     );
   }

@@ -64,7 +64,7 @@ export function serverOf({
   signal,
 }: Pick<UpgradeJob, "configuration" | "postmaster" | "installation" | "data" | "signal">): LocalServer {
   const place = postmaster.place ?? configuration.effective;
-  if (place === null || !data.isRunning) throw new Error("PostgreSQL does not run");
+  if (place === null || !data.isRunning) throw new Error("PostgreSQL is not running");
   const { socketDirectory, port } = place;
   const { binDirectory, major } = installation;
   return { binDirectory, major, socketDirectory, port, signal };

@@ -93,14 +93,14 @@ export class Upgrading {
     else
       this.#job.saveResult({
         ...kept,
-        report: { ...kept.report, state: "failed", problem: "its supervisor was ended" },
+        report: { ...kept.report, state: "failed", problem: "the supervisor on this host was stopped" },
       });
   }
 
   /** @throws {RequestRefused} while the old data must stay as it is. */
   requireFree(): void {
     if (holdsData(this.report))
-      throw unavailable("a major upgrade holds the data, until the cluster has decided");
+      throw unavailable("the data is locked until the major version upgrade is committed or undone");
   }
 
   /** Returns at once. A step that was begun is not begun again. */
@@ -116,7 +116,10 @@ export class Upgrading {
     if (holdsData(begun)) {
       data.requireStopped();
       if (fencing.current.pledgedEpoch < epoch || fencing.current.newestEpoch > epoch)
-        throw new RequestRefused("stale-epoch", `epoch ${epoch} is not the one that has ended here`);
+        throw new RequestRefused(
+          "stale-epoch",
+          `the request is out of date: this member is not fenced for the primary that is being upgraded`,
+        );
     }
     this.#job.save({ report: begun, to });
     if (step === "upgrade") {

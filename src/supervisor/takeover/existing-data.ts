@@ -44,7 +44,7 @@ export class ExistingData {
     const read = await readExistingServer(installation.binDirectory, file.socket);
     if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error.why))
       throw unavailable(
-        "members need the database postgres, which is missing or takes no connections. Run in another one: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
+        "members need the database postgres, which is missing or does not allow connections. Run in another database: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
       );
     if (!read.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(read.error.why))
       throw unavailable(`the running PostgreSQL cannot be read: ${read.error.why}`);
@@ -131,6 +131,6 @@ export class ExistingData {
     installBaseFiles(paths);
     await closeFormerWays(this.#parts);
     if (!(await postmaster.stop("fast", STOP_LIMIT)))
-      throw unavailable("the server that ran there does not end");
+      throw unavailable("the PostgreSQL that was running there does not shut down");
   }
 }

@@ -52,7 +52,7 @@ export async function takeOverStandby(
     await prepareClosing(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     if (!(await postmaster.endStranger(STOP_MS_MAX)))
-      throw new RequestRefused("running", "the standby that runs there does not end");
+      throw new RequestRefused("running", "the standby that runs there does not shut down");
     // It may have received more, or have been promoted.
     await requireSameHistory(parts, standby, signal);
     // From here on nothing comes in between.
@@ -86,7 +86,7 @@ async function requireSameHistory(
   const [database] = MEMBER_DATABASES;
   const connection = configuration.connection(standby.source, "guacamole_take_over", database);
   const answer = await askPrimary(binDirectory, connection, read, signal);
-  if (!answer.ok) throw unavailable(`the primary was not asked: ${answer.error}`);
+  if (!answer.ok) throw unavailable(`the primary could not be queried: ${answer.error}`);
   if (!answer.value.hasWal)
     throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
   return answer.value;

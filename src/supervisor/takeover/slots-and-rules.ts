@@ -26,7 +26,10 @@ export async function readSlotsAndRules(
   const socket = isRunning ? (readPidFile(dataDirectory)?.socket ?? null) : null;
   if (socket === null) return { slots: null, access: null, history };
   const read = await readSlotsAndAccess(binDirectory, socket);
-  if (!read.ok) throw unavailable(`its slots and rules were not read: ${read.error}`);
+  if (!read.ok)
+    throw unavailable(
+      `the server's replication slots and pg_hba.conf rules could not be read: ${read.error}`,
+    );
   const { slots, access, hba, ident, loadedAtMs } = read.value;
   return {
     slots,
@@ -44,7 +47,7 @@ function readRuleFile({ path, errors }: SeenRuleFile, loadedAtMs: number): RuleF
   const { lines, faults, included } = resolveRules(path, FILES);
   const refused = errors.map(({ file, line, text }) => ({
     place: `${file ?? path}:${line}`,
-    text: `PostgreSQL would not load this, and still has earlier rules in force: ${text}`,
+    text: `PostgreSQL would not load this, and still uses the rules that it loaded earlier: ${text}`,
   }));
   const isEdited = (file: string) => (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0) > loadedAtMs;
   return {

@@ -7,22 +7,24 @@ import type { PatroniFeature, PatroniLocal, PatroniTags } from "./facts.ts";
 /** The ends of sentences that begin with the feature's name. */
 const FEATURES: Readonly<Record<PatroniFeature, string>> = {
   callbacks:
-    "run no more. Put the program of on_role_change into guacamole.toml ([hooks] on-role-change, with the same arguments), and restart guacamole; the others have no counterpart",
-  pre_promote: "runs no more: a former primary is fenced without a script",
-  before_stop: "runs no more; [hooks] before-switchover in guacamole.toml runs before a switchover",
+    "no longer run. Put the program of on_role_change into guacamole.toml ([hooks] on-role-change, with the same arguments), and restart guacamole; the others have no counterpart",
+  pre_promote: "no longer runs: a former primary is fenced without a script",
+  before_stop: "no longer runs; [hooks] before-switchover in guacamole.toml runs before a switchover",
   watchdog: "is not used unless guacamole.toml has [watchdog], and only with async",
-  failsafe_mode: "has no counterpart: without a majority a primary goes on with quorum, and stops with async",
+  failsafe_mode:
+    "has no counterpart: without a Raft majority, a primary keeps running with durability quorum, and stops with async",
   check_timeline: "has no counterpart: timelines are always compared",
   create_replica_methods: "are not used: a standby is cloned from a member",
   maximum_lag_on_syncnode: "has no counterpart: whichever standbys answer first acknowledge a commit",
   nostream: "has no counterpart: the standby will stream",
   sync_priority: "has no counterpart: whichever standbys answer first acknowledge a commit",
-  primary_start_timeout: "does not come along: 'guacamole topology set --on-crash restart --restart-max 20s'",
-  ttl: "and its other times do not come along: a failover begins after about a second. Between sites: 'guacamole topology set --timing wan'",
+  primary_start_timeout:
+    "is not carried over. To restart a crashed primary before a failover: 'guacamole topology set --on-crash restart --restart-max 20s'",
+  ttl: "and its other timeouts are not carried over: guacamole has one heartbeat timeout, 6.5 s by default. To change it: 'guacamole topology set --patience 30s'",
   "restapi.certfile":
-    "has load balancers ask over TLS, and health-listen answers without. Point their checks at guacamole before Patroni stops (docs/guide/connecting.md)",
+    "means that load balancers check over HTTPS, but health-listen serves plain HTTP. Point their checks at guacamole before Patroni stops",
   "settings by role": "(parameters_primary, pg_hba_replica, …) do not follow a change of the primary",
-  citus: "is not supported: nobody would tell the coordinator of a failover. Keep this cluster with Patroni",
+  citus: "is not supported: the coordinator would not be told of a failover. Keep this cluster with Patroni",
   standby_cluster:
     "cannot be taken over. Promote the cluster first: remove that section with 'patronictl edit-config'. Or follow its source with a new cluster: 'guacamole init --follow'",
 };
@@ -30,7 +32,7 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
 const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
 
 const SYNCHRONOUS_POOLS =
-  "Load balancers that ask /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
+  "Load balancers that check /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
 
 /** Its durability is in `durability.ts`, its cascades are in `following.ts`. */
 export function planPatroni(takeover: Takeover): PlanPart {
@@ -109,7 +111,7 @@ function lostTags(name: string, own: MemberTags, { tags }: PatroniLocal): readon
     ...(unusable.length === 0
       ? []
       : [
-          `On ${name}: Patroni's tags ${unusable.join(", ")} do not come along. Names and values have 1 to 60 letters, digits, dots, dashes or underscores here.`,
+          `On ${name}: Patroni's tags ${unusable.join(", ")} are not carried over. In guacamole, names and values have 1 to 60 letters, digits, dots, dashes or underscores.`,
         ]),
   ];
 }

@@ -62,7 +62,7 @@ test("each setting changes alone, and 'off' takes it out", async () => {
 
 test("a retention can be tried, and says what it removes before it is set", async () => {
   const tried = await set("--keep-full", "1", "--dry-run");
-  expect(tried.out).toMatch(regex`b2 .* goes\nb3 .* ${wording("backup-stays", "it is new")}`);
+  expect(tried.out).toMatch(regex`b2 .* expired\nb3 .* ${wording("backup-stays", "it is new")}`);
   expect(tried.out).toContain(wording("nothing-was-changed"));
   expect(stored()).toBeUndefined();
   expect((await set("--keep-full", "3")).err).toBe("");
