@@ -109,7 +109,7 @@ test("another issuer, a missing CA and missing revocations are named", () => {
       {},
     ),
   );
-  expect(said).toContain(wording("former-certificate", "of CN=Old"));
+  expect(said).toContain(wording("former-certificate", "by CN=Old"));
   expect(said).toContain(wording("client-ca-file-of-cas", "lacks", "/etc/ssl/root.crt"));
   expect(said).toContain(wording("has-revoked-would-be-accepted"));
 });

@@ -248,7 +248,7 @@ describe("what stays", () => {
     );
   test.each([
     [wording("decide-retention-runs-on", "restore", "m2"), running("restore")],
-    [wording("decide-retention-runs-on", "rehearsal", "m2"), running("rehearsal")],
+    [wording("decide-retention-runs-on", "restore test", "m2"), running("rehearsal")],
     [wording("decide-retention-runs-on", "restore", "m3"), withM3(daily(), { work: "restore" })],
     [wording("decide-retention-runs-on", "clone", "m3"), withM3(daily(), { work: "clone" })],
     [
