@@ -34,8 +34,7 @@ export class Removal {
   /** For a removal that an operator has asked for. @throws {Error} if the log does not take it. */
   async endGrace(): Promise<void> {
     if (this.#options.consensus.state.retentionShortenedAtMs === undefined) return;
-    if (!(await this.#commit({ kind: "end-retention-grace" })))
-      throw new Error("the Raft leader cannot write to the Raft log");
+    if (!(await this.#commit({ kind: "end-retention-grace" }))) throw new Error("the Raft commit failed");
   }
 
   /** It may leave the removal open in the log, for `end`. */

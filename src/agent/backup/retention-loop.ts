@@ -45,8 +45,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
   async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
     const { consensus, clock } = this.options;
-    if (!this.#isActive(tried))
-      throw new Error("this member is not the Raft leader, or no retention policy is set");
+    if (!this.#isActive(tried)) throw new Error("not the Raft leader, or no retention policy is set");
     if (!isDryRun) {
       await new Removal(this.options).endGrace();
       const answered = new AbortController();
@@ -99,9 +98,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     this.#round ??= this.#look()
       .catch((error: unknown) => {
         this.options.log.error("retention.failed", { error: messageOf(error) });
-        this.#status = [
-          { code: "expiry-failed", why: messageOf(error), remedy: "See guacamole's log on the Raft leader." },
-        ];
+        this.#status = [{ code: "expiry-failed", why: messageOf(error), remedy: "See the leader's log." }];
         return LATE_MS;
       })
       .finally(() => {

@@ -15,8 +15,7 @@ export async function feedUpgrade(
     const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...given });
     if (wantedPiece === undefined) return;
     const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
-    if (!read.ok)
-      throw new Error(`the upgraded data cannot be fetched from the primary's host: ${read.error}`);
+    if (!read.ok) throw new Error(`cannot fetch the upgraded data from the primary: ${read.error}`);
     given = { piece: { ...wantedPiece, data: read.value } };
   }
 }

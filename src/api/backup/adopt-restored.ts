@@ -83,9 +83,8 @@ async function requireMajority(ports: ApiPorts): Promise<void> {
   throw new ApiProblem({
     status: 503,
     code: "no-leader",
-    detail:
-      "The cluster cannot switch to the restored data, because there is no Raft leader. The restored data is kept.",
-    hint: "A majority of members must be up. If the others are lost for good, restore the quorum first: see 'guacamole recover --help'.",
+    detail: "The cluster cannot switch to the restored data without a Raft leader. That data is kept.",
+    hint: "A majority must be up. If the others are lost for good, see 'guacamole recover --help'.",
   });
 }
 

@@ -194,8 +194,7 @@ async function tried(
   }
   const problems = answers.flatMap(({ name, answer }) => {
     if (answer?.ok && answer.value.isEmpty) return [{ name, problem: NOT_SHARED }];
-    const problem =
-      answer?.ok === false ? `the archive could not be tested (${answer.error})` : answer?.value.problem;
+    const problem = answer?.ok === false ? `the test did not run (${answer.error})` : answer?.value.problem;
     return problem == null ? [] : [{ name, problem }];
   });
   const told = [...Map.groupBy(problems, ({ problem }) => problem)].map(

@@ -54,8 +54,7 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   if (primary !== null && primary.archive === undefined) {
     // A server that has just started archives before its member reports that.
     if (!hasProtection(state, "archive")) return "the primary archives no WAL";
-    if (primary.pendingRestart?.includes("archive_mode"))
-      return "archive_mode takes effect only after a restart";
+    if (primary.pendingRestart?.includes("archive_mode")) return "archive_mode is pending a restart";
   }
   return hasProtection(state, "restore-command") ? null : "no restore_command is set";
 }

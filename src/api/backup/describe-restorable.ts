@@ -59,9 +59,7 @@ export function describeRestorable(
 function doubtsOf(snapshot: ClusterSnapshot, isUnlisted: boolean): readonly string[] {
   const { reign, jobs } = snapshot.state;
   const failures = [
-    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.archiveFailure
-      ? ["WAL archiving is failing"]
-      : []),
+    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.archiveFailure ? ["archiving fails"] : []),
     ...(jobs?.backup?.failed === undefined ? [] : ["the last backup failed"]),
     ...(isUnlisted ? ["a host could not list the backups"] : []),
   ];

@@ -24,9 +24,7 @@ export const fromBackupRoutes = [
     },
     async run({ ports, body, request }) {
       if (body.drill === true && body.confirm === true)
-        throw invalidInput(
-          "drill and confirm cannot be combined: a drill does not replace the original cluster.",
-        );
+        throw invalidInput("Give either drill or confirm: a drill does not replace the original cluster.");
       if (body.archiveDirectory !== undefined && body.restoreCommand !== undefined)
         throw invalidInput("Give either archiveDirectory or restoreCommand, not both.");
       if (body.archiveDirectory !== undefined)

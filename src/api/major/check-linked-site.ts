@@ -96,10 +96,7 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
       return answer.ok ? [] : [`on ${name}: ${answer.error}`];
     }),
   );
-  const objections = [
-    ...(streamingHead(snapshot) === null ? ["it is not streaming from this site"] : []),
-    ...flaws.flat(),
-  ];
+  const objections = [...(streamingHead(snapshot) === null ? ["it is not streaming"] : []), ...flaws.flat()];
   const reset = new Set(
     leavesOf(archiveOfMajor(state, major)).flatMap(({ path, value }) =>
       value === null || value === "off" ? path.slice(-1) : [],

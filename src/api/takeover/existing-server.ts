@@ -80,9 +80,7 @@ async function tryOnHosts(
       ? [
           `PostgreSQL on ${name} would not start with these settings: ${result.why}. Give that host what they need, or change them.`,
         ]
-      : [
-          `It is not known whether PostgreSQL on ${name} starts with these settings: ${result.why}. Try again.`,
-        ];
+      : [`These settings could not be tested with PostgreSQL on ${name}: ${result.why}. Try again.`];
   });
   return (await Promise.all(tried)).flat();
 }

@@ -26,9 +26,7 @@ export async function expireAtOnce(client: Client): Promise<readonly string[]> {
     return [];
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    return [
-      `Expired backups may not be removed for a day, unless you run 'guacamole backup expire': ${error.message}`,
-    ];
+    return [`Removal may be delayed by a day, unless you run 'guacamole backup expire': ${error.message}`];
   }
 }
 
@@ -54,11 +52,7 @@ export function expireCommand(ports: CliPorts) {
       let after = await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
       while (isUnderWay(after)) {
         if (!(await pause(ports, POLL_MS)))
-          throw new CliError(
-            EXIT.unknown,
-            "The removal is still running.",
-            "'guacamole events' shows when it has finished.",
-          );
+          throw new CliError(EXIT.unknown, "The removal is still running.", "See 'guacamole events'.");
         after = await look();
       }
       // What a host does not list because it does not answer is not known to be gone.
@@ -68,11 +62,7 @@ export function expireCommand(ports: CliPorts) {
       printResult(ports, options.output, { ...after, removed }, renderExpiry);
       const [failure] = after.failures;
       if (failure !== undefined)
-        throw new CliError(
-          EXIT.failed,
-          `Some expired backups or WAL were not removed: ${failure.why}.`,
-          failure.remedy,
-        );
+        throw new CliError(EXIT.failed, `The removal is incomplete: ${failure.why}.`, failure.remedy);
       if (!after.isComplete || after.backups.some(({ stays }) => AWAITED.includes(stays?.reason)))
         throw new CliError(
           EXIT.failed,

@@ -73,9 +73,7 @@ function createCommand(ports: CliPorts) {
       await writeKeyFile(file, secretKey, name);
       await client.post("/v1/backups/keys", { body: { publicKey } }).catch((error: unknown) => {
         // The change may have been committed all the same.
-        ports.terminal.err(
-          `${file} is kept. Remove it unless 'guacamole backup key list' shows the key ${id}.\n`,
-        );
+        ports.terminal.err(`${file} is kept. Remove it unless 'guacamole backup key list' shows ${id}.\n`);
         throw error;
       });
       printResult(ports, options.output, { id, publicKey, file }, () =>
@@ -116,12 +114,7 @@ function checkCommand(ports: CliPorts) {
           "'guacamole backup key list' shows the keys. If the spec has this one, run 'guacamole backup create'.",
         );
       const fit = { id, backup: newest.name };
-      printResult(
-        ports,
-        options.output,
-        fit,
-        () => `The key ${id} is intact, and matches the backup ${newest.name}.\n`,
-      );
+      printResult(ports, options.output, fit, () => `The key ${id} is intact, and matches ${newest.name}.\n`);
     });
 }
 
@@ -175,9 +168,7 @@ function renderUse({ keys, problems }: KeyUse): string {
     ),
     ...(keys.some(({ isInSpec }) => isInSpec)
       ? []
-      : [
-          "The spec has no key, so new backups do not include the cluster state. Run 'guacamole backup key create FILE'.",
-        ]),
+      : ["No key is set, so new backups lack the cluster state: run 'guacamole backup key create FILE'."]),
     ...problems,
   ];
   const table = rows.length === 0 ? "" : renderTable(["key", "in spec", "backups", "newest"], rows);

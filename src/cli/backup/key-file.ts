@@ -70,9 +70,7 @@ export async function readKeyFile(file: string): Promise<readonly string[]> {
       "Use the file that 'guacamole backup key create FILE' wrote.",
     );
   if (found.length === 0)
-    throw refuse(
-      text.includes(PUBLIC_KEY_PREFIX) ? "has only a public key" : "has no key for guacamole's backups",
-    );
+    throw refuse(text.includes(PUBLIC_KEY_PREFIX) ? "has only a public key" : "has no backup key");
   if (found.length > KEYS_MAX) throw refuse(`has more than ${KEYS_MAX} keys`);
   for (const key of found)
     if (!SECRET_KEY.test(key) || !(await isWholeKey(key)))

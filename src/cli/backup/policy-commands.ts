@@ -233,9 +233,7 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
   const jobs = Object.entries({ backup, "restore test": rehearsal }).flatMap(([label, job]) => {
     if (job === null) return [];
     const failure =
-      job.failed === null
-        ? []
-        : `  the last attempt failed at ${toSecond(job.failed.endedAt)}: ${job.failed.text}`;
+      job.failed === null ? [] : `  latest failure at ${toSecond(job.failed.endedAt)}: ${job.failed.text}`;
     const isFirst =
       label === "backup" && job.succeeded === null && job.failed === null && job.nextAt !== null;
     return [renderJob(label, job), failure, isFirst ? FIRST_BACKUP : []].flat();

@@ -136,11 +136,7 @@ function finishCommand(ports: CliPorts) {
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole postgres finish")
     .action(async (options) => {
-      await warnFirst(
-        ports,
-        options,
-        "This closes the rollback window: the upgrade can no longer be undone.",
-      );
+      await warnFirst(ports, options, "This closes the rollback window, and makes the upgrade final.");
       await askAndPrint(
         ports,
         options,

@@ -42,8 +42,6 @@ export function compareMembers(
       `on ${untried.join(", ")} a supervisor of an earlier release of guacamole is running, so relinking the standbys' files was not tested, and the build of PostgreSQL ${to} was not compared`,
     );
   if (primary.build === undefined)
-    notes.push(
-      `the supervisor of ${primary.name} has not tested the schema either, so pg_upgrade may still refuse it`,
-    );
+    notes.push(`${primary.name} has not tested the schema either, so pg_upgrade may still refuse it`);
   return { objections, notes };
 }

@@ -165,9 +165,7 @@ function wayOut(
     ...(state.featureLevel < FEATURE_LEVEL_OF_OWN_TLS ? ["Run 'guacamole upgrade finish' first."] : []),
     ...(isOwn
       ? []
-      : [
-          `Give that host the same kinds of TLS files as ${primary.member.name}, with a certificate for its own host names.`,
-        ]),
+      : [`Give that host TLS files like those of ${primary.member.name}, with its own certificate.`]),
     ...(isOwn && moved.length > 0
       ? [`Copy ${moved.join(", ")} out of the data directory, which a clone replaces.`]
       : []),

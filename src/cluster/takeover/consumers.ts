@@ -203,19 +203,9 @@ function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot):
     const declared = changedDeclaration(spec.declared, { databases }, state.generation + 1);
     return declared === null ? spec : { ...spec, declared };
   };
-  const change = {
-    before: "permanent in Patroni",
-    after: `managed by guacamole, in the database ${database}`,
-  };
+  const change = { before: "permanent in Patroni", after: `managed, in the database ${database}` };
   return {
-    changes: [
-      {
-        member: null,
-        subject: `slot ${name}`,
-        ...change,
-        why: "so that guacamole warns if the slot is lost",
-      },
-    ],
+    changes: [{ member: null, subject: `slot ${name}`, ...change, why: "to warn if the slot is lost" }],
     spec: withSlot,
   };
 }
@@ -246,7 +236,7 @@ function ofStandbysOwn({ name, member, user }: PlacedSlot): PlanPart {
   return user === null
     ? {
         toDo: [
-          `${stays}, and keeps WAL. Nothing uses it now. If nothing needs it, run there: ${dropSlotsSql([name])}`,
+          `${stays}, and keeps WAL. It is unused. If it is not needed, run there: ${dropSlotsSql([name])}`,
         ],
       }
     : {

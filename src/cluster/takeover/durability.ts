@@ -48,8 +48,7 @@ export function planDurability(takeover: Takeover): PlanPart {
       ...(chosen === null ? [] : doubts),
       ...(durability.mode === "async" ? [ASYNC] : quorumWarnings(takeover, durability, able)),
     ],
-    obstacles:
-      chosen === null ? doubts.map((doubt) => `${doubt} Choose the replication mode: ${CHOOSE}.`) : [],
+    obstacles: chosen === null ? doubts.map((doubt) => `${doubt} Choose a mode: ${CHOOSE}.`) : [],
     spec: (spec) => ({ ...spec, durability }),
   };
 }
@@ -84,13 +83,8 @@ function quorumWarnings(
 function formerOf(takeover: Takeover): Former {
   const { primary } = takeover;
   const { patroni, replication } = primary.facts;
-  const unknown = (doubt: string): Former => ({
-    durability: null,
-    why: "the cluster's setting",
-    doubts: [doubt],
-  });
-  if (replication === null)
-    return unknown(`${primary.member.name} did not report its synchronous replication settings.`);
+  const unknown = (doubt: string): Former => ({ durability: null, why: "from the spec", doubts: [doubt] });
+  if (replication === null) return unknown(`${primary.member.name} did not report its replication mode.`);
   if (patroni?.dynamic.ok === false)
     return unknown(`Patroni's synchronous_mode is not known: ${patroni.dynamic.error}.`);
   const dynamic = patroni?.dynamic.value ?? null;
@@ -98,16 +92,12 @@ function formerOf(takeover: Takeover): Former {
   const ofPatroni = dynamic?.synchronous ?? null;
   if (ofPatroni === null && named === 0) {
     if (standbyHosts(takeover).length === 0 && !replication.senders.some(({ isStandby }) => isStandby))
-      return {
-        durability: null,
-        why: "the cluster's setting, because this server has no standby",
-        doubts: [],
-      };
+      return { durability: null, why: "from the spec, because this server has no standby", doubts: [] };
     return dynamic === null
       ? { durability: DEFAULT_ASYNC, why: "synchronous_standby_names is empty", doubts: [] }
       : {
           durability: { mode: "async", maxLagBytes: dynamic.maxLagBytes },
-          why: "taken from Patroni's synchronous_mode and maximum_lag_on_failover",
+          why: "from Patroni's synchronous_mode and maximum_lag_on_failover",
           doubts: [],
         };
   }
@@ -121,8 +111,7 @@ function formerOf(takeover: Takeover): Former {
       synchronousStandbys: ofPatroni?.count ?? named,
       onQuorumLoss: ofPatroni?.isStrict === false ? "degrade" : "block",
     },
-    why:
-      ofPatroni === null ? "taken from synchronous_standby_names" : "taken from Patroni's synchronous_mode",
+    why: ofPatroni === null ? "from synchronous_standby_names" : "from Patroni's synchronous_mode",
     doubts: [
       ...strangers.map(
         ({ name, address }) =>
@@ -142,9 +131,7 @@ function chosenOf({ choices, state: { spec } }: Takeover, former: Durability | n
   const isSet = !isSameJson(spec.durability, DEFAULT_QUORUM);
   const mode = choices.durability;
   if (mode === undefined)
-    return isSet
-      ? { durability: spec.durability, why: "the cluster's setting, which was chosen earlier" }
-      : null;
+    return isSet ? { durability: spec.durability, why: "it was set in the spec earlier" } : null;
   const known = [isSet ? spec.durability : null, former].find((each) => each?.mode === mode);
   return { durability: known ?? (mode === "async" ? DEFAULT_ASYNC : DEFAULT_QUORUM), why: "your choice" };
 }

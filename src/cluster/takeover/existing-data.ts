@@ -66,8 +66,7 @@ export function whyNoStandby(
   const parted = data.ancestors.find(
     (own) => !ancestors.some(({ timeline: its, endLsn }) => its === own.timeline && endLsn === own.endLsn),
   );
-  if (parted !== undefined)
-    return `it left timeline ${parted.timeline} at a different point than the cluster's primary`;
+  if (parted !== undefined) return `it left timeline ${parted.timeline} at another LSN than the primary did`;
   if (data.newestTimeline === timeline) return null;
   const left = ancestors.find((ancestor) => ancestor.timeline === data.newestTimeline);
   if (left === undefined)

@@ -69,9 +69,7 @@ export function planParameters(takeover: Takeover): PlanPart {
       ...standbyHosts(takeover).flatMap(({ member, facts: { server } }) =>
         server.ok
           ? []
-          : [
-              `The settings of ${member.name} could not be read (${server.error}). It gets the primary's settings.`,
-            ],
+          : [`The settings of ${member.name} cannot be read (${server.error}). It gets the primary's.`],
       ),
     ],
     obstacles: [takeover.primary, ...takeover.others].flatMap((host) => [
@@ -124,11 +122,7 @@ function changesOn(
   });
   const isCollecting = runsWith(server, "logging_collector", "on");
   if (isCollecting || facts.own === undefined) return changes;
-  const log = {
-    subject: "the server's log",
-    before: "as its service configures it",
-    after: facts.own.logFile,
-  };
+  const log = { subject: "the server's log", before: "set by its service", after: facts.own.logFile };
   return [...changes, { member: member.name, ...log, why: "guacamole starts the server" }];
 }
 
@@ -149,9 +143,7 @@ function whyChanged(name: string, configured: Parameters, isPrimarys: boolean): 
   if (OF_THE_OLD_FILES.has(name)) return "it belongs to the former service";
   if (name === "max_wal_senders") return "standbys and clones need them";
   if (isPrimarys) return "as on the primary";
-  return value === undefined
-    ? "the default; 'guacamole config set' changes it"
-    : "it is set in the cluster's spec";
+  return value === undefined ? "the default; 'guacamole config set' changes it" : "it is set in the spec";
 }
 
 /** What is the same on all servers is said once. */

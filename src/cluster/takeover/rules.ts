@@ -35,8 +35,7 @@ export function planRules(takeover: Takeover): PlanPart {
   const [first, ...standbys] = hosts;
   if (first?.name !== primary.member.name)
     return {
-      obstacles:
-        obstacles.length > 0 ? obstacles : ["The server's pg_hba.conf rules could not be read. Try again."],
+      obstacles: obstacles.length > 0 ? obstacles : ["Its pg_hba.conf rules could not be read. Try again."],
     };
   const { hba, maps, changes } = merged(first, standbys);
   const wanted = { hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };

@@ -48,9 +48,7 @@ export function fateOfOthers(takeover: Takeover): readonly string[] {
 function obstacleOn({ member: { name }, data }: TakeoverHost, isSame: boolean): readonly string[] {
   if (data === null) return [];
   if (data === undefined || !isSame)
-    return [
-      `The data directory of ${name} contains other files, which guacamole never overwrites: rename the directory.`,
-    ];
+    return [`The data directory of ${name} has other files, which are never overwritten: rename it.`];
   if (data.serves === "primary")
     return [
       `The PostgreSQL on ${name} is a primary, too, and may have replaced this one. Find out which one has the commits that you need, and take that one over. Stop the other, and rename its data directory.`,

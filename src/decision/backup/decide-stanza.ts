@@ -84,8 +84,7 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
   }
   const missing = unfit.filter(({ system }) => system === null);
   const lost = missing.find(({ key }) => noted?.repositories.includes(key) ?? hasBackupIn(state, name));
-  if (lost !== undefined)
-    return refuse("missing", `repository ${lost.key} had this stanza before, but no longer has it`);
+  if (lost !== undefined) return refuse("missing", `repository ${lost.key} no longer has this stanza`);
   if (missing.length > 0 && (!remembersStanzas(state) || (noted === undefined && hasInheritedArchive(state))))
     return isInCharge
       ? refuse("missing", "it may have existed under an earlier release of guacamole, and is missing now")

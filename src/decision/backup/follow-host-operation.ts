@@ -63,13 +63,9 @@ function updateOf({
   return reign.tookOverAt?.isRestored === true
     ? {
         phase: ONLY_COPY,
-        message:
-          "the member is primary, and has the only copy of the restored data until another member is cloned",
+        message: "the new primary has the only copy of the restored data until a standby is cloned",
       }
-    : {
-        status: "succeeded",
-        message: "the member is primary with the restored data; the others are cloned from it",
-      };
+    : { status: "succeeded", message: "the new primary has the restored data; standbys are cloned from it" };
 }
 
 function ofBackup(
@@ -98,10 +94,7 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
   if (phase === "copying" || phase === "recovering") return { phase, message: progress ?? phase };
   if (phase === "failed") return { status: "failed", message: problem ?? phase };
   const lack = missing === undefined ? "" : `; accepted as missing: ${missing}`;
-  return {
-    status: "succeeded",
-    message: `the backup is recovered into a separate directory: ${reached}${lack}`,
-  };
+  return { status: "succeeded", message: `the backup is recovered, but not in use: ${reached}${lack}` };
 }
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
@@ -151,9 +144,7 @@ function unheardOf({ operation, seenForMs }: HostOperationView): OperationUpdate
   if (cancelledBy !== undefined) return failed("it was cancelled");
   if (kind === "restore-adopt" && phase === ONLY_COPY) return null;
   if (phase !== "starting")
-    return failed(
-      `${kind === "restore" ? "it was cancelled with 'guacamole restore forget', or " : ""}the supervisor was restarted`,
-    );
+    return failed(`${kind === "restore" ? "it was discarded, or " : ""}the supervisor was restarted`);
   const [waitMs, message] = UNHEARD[kind];
   return seenForMs < waitMs ? null : failed(message);
 }

@@ -20,8 +20,7 @@ export function decideWayBack(view: ClusterView): ClusterDecision | null {
   const end = (why: string, isOfMember = there !== null) =>
     propose({ kind: "end-way-back", why, ...(isOfMember ? { isOfMember } : {}) }, "way-back-ended");
   const kept = wayBack == null ? null : memberById(view.state, wayBack.memberId);
-  if (kept === undefined || kept?.isLeaving === true)
-    return end("the standby that kept the old data was removed");
+  if (kept === undefined || kept?.isLeaving === true) return end("the rollback standby is removed");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   if (reign.fence !== null || primary?.kind !== "primary" || !isHeard(view, reign.primaryId)) return null;
   if (view.nowWallMs >= untilMs) return end("its time has expired", false);

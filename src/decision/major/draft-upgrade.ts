@@ -34,9 +34,7 @@ export function draftUpgrade(
         : [`${member.name} ${why}: --clone ${member.name} leaves it out, and clones it afterwards`];
     }),
     ...(standbys.length < needed
-      ? [
-          `commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part in the upgrade`,
-        ]
+      ? [`commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part`]
       : []),
   ];
   if (objections.length > 0) return err(objections);

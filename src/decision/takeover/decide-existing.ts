@@ -41,10 +41,7 @@ export function decideForeign(
   if (existing === undefined || !isAwaited || existing.systemIdentifier !== systemIdentifier)
     return wait("data-directory-foreign", detail);
   if (existing.serves === "primary")
-    return wait(
-      "data-directory-foreign",
-      "its PostgreSQL is running as a primary, and guacamole does not stop or replace it",
-    );
+    return wait("data-directory-foreign", "its PostgreSQL runs as a primary, so guacamole leaves it alone");
   if (reign === null || reign.fence !== null || reign.lineage === null || !isPrimaryReady(view, reign))
     return wait("waiting-for-primary");
   if (isOtherFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");

@@ -13,10 +13,7 @@ export function buildBackupTool(keys: Keys): HostTool | null {
   if (kind === "pgbackrest") {
     for (const key of ["postgres.backup-dir", "backup.wal-dir"])
       if (keys.text(key) !== null)
-        keys.fail(
-          key,
-          "is only for pg_basebackup: set pgBackRest's repositories in its own configuration file",
-        );
+        keys.fail(key, "is only for pg_basebackup: set pgBackRest's repositories in pgbackrest.conf");
     const stanza = keys.text("backup.stanza");
     if (stanza !== null && !STANZA.test(stanza))
       keys.fail(

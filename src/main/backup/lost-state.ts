@@ -59,8 +59,7 @@ export async function membershipFrom(
     const command: Command = { id: newId(), atMs: wallMs, by: "local", change };
     const { state: after, outcome, error } = apply(state, command);
     if (error !== undefined) throw error;
-    if (!outcome.ok || after === null)
-      throw new Error(`the cluster state in the backup rejects the change '${command.change.kind}'`);
+    if (!outcome.ok || after === null) throw new Error(`the backup's state refuses '${command.change.kind}'`);
     state = after;
     commands.push(command);
   };

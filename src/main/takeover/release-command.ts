@@ -109,9 +109,7 @@ async function stopEverything(
   const untilMs = systemClock.nowMs() + END_MS_MAX;
   while (!lock.take()) {
     if (systemClock.nowMs() > untilMs)
-      return err(
-        "the supervisor still runs, in another container or by another service: stop it, and try again",
-      );
+      return err("the supervisor is still running in another container or service: stop it, and try again");
     await systemClock.sleep(POLL_MS);
   }
   return ok(null);

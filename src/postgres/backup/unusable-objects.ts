@@ -35,9 +35,7 @@ const QUERY = `
 export async function unusableIn({ scratch }: ScratchServer): Promise<readonly Unusable[]> {
   const asked = await runScratch({ ...scratch, settings: { ...scratch.settings, ...ALONE } }, QUERY);
   if (!asked.ok)
-    throw new Error(
-      `its databases could not be listed: ${saidOf(asked.error.stderr) || asked.error.message}`,
-    );
+    throw new Error(`the databases cannot be listed: ${saidOf(asked.error.stderr) || asked.error.message}`);
   return [...asked.value.stdout.matchAll(/found = "(\w+) (\d+) (\w*)"/g)].map(([, kind, xid, name = ""]) => ({
     kind: kind as Unusable["kind"],
     name: Buffer.from(name, "hex").toString(),

@@ -172,6 +172,5 @@ export async function* readBundle(pieces: AsyncIterable<Buffer>, sha256: string)
       rest = rest.subarray(end);
     }
   }
-  if (hash.digest("hex") !== sha256)
-    throw new Error("the upgraded files received from the primary have a wrong checksum");
+  if (hash.digest("hex") !== sha256) throw new Error("the files from the primary have a wrong checksum");
 }

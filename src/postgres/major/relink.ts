@@ -30,8 +30,7 @@ export async function relink(run: Relink): Promise<{ readonly linked: number; re
   const parts = framesOf(manifest).values();
   for await (const block of frames)
     await eachOf(parts.next().value ?? [], (part) => writePart(newDirectory, mode, part, block));
-  if (parts.next().done !== true)
-    throw new Error("the upgraded files received from the primary are incomplete");
+  if (parts.next().done !== true) throw new Error("the upgraded files from the primary are incomplete");
 
   const differing: string[] = [];
   let linked = 0;

@@ -142,9 +142,7 @@ export class BackupRun {
       const checkMs = this.#isCopied ? CHECK_PER_COPY * (this.#heardAtMs - this.#beganAtMs) : 0;
       const stillMs = clock.nowMs() - this.#heardAtMs;
       if (stillMs > Math.max(STILL_MS_MAX, checkMs))
-        this.#giveUp(
-          `the backup has made no progress for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`,
-        );
+        this.#giveUp(`it made no progress for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`);
       await clock.sleep(LOOK_MS);
     }
   }

@@ -103,9 +103,7 @@ export class Backups {
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
     const isRepeated = operationId !== undefined && this.#begun?.operationId === operationId;
     if (!isRepeated && this.#job.isRunning && this.#running === null)
-      throw unavailable(
-        `this host's last backup is still being removed from ${driver.place}, which may hang`,
-      );
+      throw unavailable(`the last backup is still being removed from ${driver.place}, which may hang`);
     if (!this.#job.admit(operationId, isRepeated)) return;
     const [server, pid] = [postmaster.place ?? configuration.effective, postmaster.running?.pid];
     if (server === null || pid === undefined) throw notRunning();

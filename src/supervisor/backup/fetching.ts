@@ -82,8 +82,7 @@ export class Fetching {
         : bytes > (await bytesIn(this.#parts.paths.dataDirectory))
           ? "the missing WAL is larger than the data, so a clone copies less"
           : null;
-    if (why !== null)
-      throw new RequestRefused("program-failed", `WAL was not fetched from the archive: ${why}`);
+    if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
   }
 
   async #bring(

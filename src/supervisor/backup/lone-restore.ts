@@ -106,9 +106,7 @@ async function recoverToEnd(
       `timeline ${timeline} continues in the archive after ${formatLsn(endLsn)}, where timeline ${history.timeline} or its ancestor branches off, as happens after a restore (--timeline ${timeline} follows it)`,
   );
   if (forks.length > 0 && request.target.kind === "time" && plan.timeline === undefined)
-    throw new Error(
-      `${forks.join("; ")}. Either may have the target: name the one that you mean with --timeline`,
-    );
+    throw new Error(`${forks.join("; ")}. Either timeline may contain the target: choose with --timeline`);
   const takenTimeline = Math.max(highest, plan.takenTimeline) as TimelineId;
   const { systemIdentifier } = plan;
   const how = { ...request, restoreCommand, systemIdentifier, history, takenTimeline };

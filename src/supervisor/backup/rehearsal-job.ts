@@ -64,10 +64,7 @@ const OTHER_DISK =
 /** @param shutdown ends a rehearsal, as the end of the supervisor does. A removal goes on. */
 export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Promise<void> {
   const cancel = new AbortController();
-  const interrupt = () =>
-    cancel.abort(
-      new Error("the restore test's process was told to stop. Run 'guacamole backup rehearse' again"),
-    );
+  const interrupt = () => cancel.abort(new Error("the restore test was interrupted. Start it again"));
   if (shutdown.aborted) interrupt();
   shutdown.addEventListener("abort", interrupt);
   const tell = (news: News): void => {
@@ -146,9 +143,7 @@ async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string
   if (!existsSync(parent))
     throw new Error(`the rehearsal-dir ${parent} does not exist. Is its disk mounted?`);
   if (isWithin(parent, paths.dataDirectory))
-    throw new Error(
-      `the rehearsal-dir ${parent} is inside PostgreSQL's data directory, which clones and backups copy`,
-    );
+    throw new Error(`the rehearsal-dir ${parent} is inside the data directory, so backups would copy it`);
   requireRoom(parent, backup.bytes + MARGIN_BYTES);
   mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(paths.stateDirectory))

@@ -85,10 +85,7 @@ function start(
   })
     .then((done) => (done.ok ? "it printed nothing" : done.error.message), messageOf)
     .then((why) => {
-      ending = told ?? {
-        phase: "failed",
-        message: `the restore test's process ended without a result: ${why}`,
-      };
+      ending = told ?? { phase: "failed", message: `the restore test ended without a result: ${why}` };
       wake();
     });
   return {

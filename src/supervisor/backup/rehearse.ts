@@ -32,8 +32,7 @@ const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** Beside the copy. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
-const NOT_THE_BACKUP =
-  "This does not mean that the backup is bad: fix the cause, and run 'guacamole backup rehearse' again";
+const NOT_THE_BACKUP = "This does not mean that the backup is bad: fix the cause, and repeat the test";
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */

@@ -62,8 +62,7 @@ type Taken = Omit<Other, "isFading">;
 
 /** Only the data from before is left of a restore. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
-const RECOVERED_FIRST =
-  "the data is still being recovered; 'guacamole restore status' shows when it is ready";
+const RECOVERED_FIRST = "recovery is still running; 'guacamole restore status' shows when it is ready";
 
 function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
   const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
@@ -102,12 +101,7 @@ export class Restoring {
     killServersIn([restoreDirectory]);
     // What somebody brought here nobody can begin again.
     if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
-    else
-      this.#job.saveResult({
-        ...kept,
-        phase: "failed",
-        problem: "the restore was interrupted; start it again",
-      });
+    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; start it again" });
   }
 
   /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
@@ -393,9 +387,7 @@ export class Restoring {
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
       const { output, ...again } = kept;
       this.#recoverFound({ ...again, problem: null });
-      throw unavailable(
-        "recovery of the data has been restarted: run the command again when it has finished",
-      );
+      throw unavailable("recovery was restarted: run the command again when it has finished");
     }
     if (kept?.phase === "recovering") throw unavailable(RECOVERED_FIRST);
     // Its WAL may lie on another disk.
@@ -413,9 +405,7 @@ export class Restoring {
     this.#parts.data.requireRenamable();
     const { walDirectory } = kept;
     if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
-      throw unavailable(
-        `the WAL directory cannot be swapped, because ${dirname(walDirectory)} is not writable`,
-      );
+      throw unavailable(`the WAL cannot be swapped, because ${dirname(walDirectory)} is not writable`);
     // It refuses to end a primary: only a standby's data is replaced.
     await this.#parts.endStandby();
     await this.#parts.pledge(epoch);
@@ -432,10 +422,7 @@ export class Restoring {
     const { fencing, data, installation } = this.#parts;
     // Members of 0.3.0 name no doubt.
     const why =
-      doubt ??
-      (fencing.current.newestEpoch === EPOCH_ZERO
-        ? "guacamole's fencing record for this data is missing"
-        : null);
+      doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "its fencing record is missing" : null);
     const contents = data.contents();
     if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
@@ -447,9 +434,7 @@ export class Restoring {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
-      throw unavailable(
-        "the cluster has not switched to the restored data yet, so both it and the previous data are kept",
-      );
+      throw unavailable("the cluster has not switched to the restored data yet, so nothing is removed");
     this.#job.abort(new Error("it was cancelled with 'guacamole restore forget'"));
     // It would write into the directory that is being removed.
     await this.#job.ended();

@@ -111,9 +111,7 @@ async function requireArchiving(
     await rm(file, { force: true });
   }
   if (!(await isReturned(job, restoreCommand, wal)))
-    throw new Error(
-      `the new restore_command does not return ${wal}, which the new archive_command has archived`,
-    );
+    throw new Error(`the new restore_command does not return ${wal}, which the new archive_command stored`);
 }
 
 /** pgBackRest makes a stanza for the new data, in a repository that goes with that data. No file of the host's is read. */

@@ -30,8 +30,7 @@ export async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: Upgrad
   await pgUpgrade(run, null);
   const outdated = takeOutdatedExtensions(run.workDirectory);
   const control = await controlOf(programs, dataDirectory);
-  if (control.state !== "shut down")
-    throw new Error(`pg_upgrade left the new data in the state '${control.state}'`);
+  if (control.state !== "shut down") throw new Error(`pg_upgrade left the data in state '${control.state}'`);
   const { manifest, synced } = await describeUpgraded(run.old.dataDirectory, dataDirectory, control, mtimeNs);
   const [bundleHash] = await Promise.all([
     writeBundle(upgradePlaces(paths).bundleFile, dataDirectory, manifest),

@@ -116,10 +116,7 @@ export class Upgrading {
     if (holdsData(begun)) {
       data.requireStopped();
       if (fencing.current.pledgedEpoch < epoch || fencing.current.newestEpoch > epoch)
-        throw new RequestRefused(
-          "stale-epoch",
-          `the request is out of date: this member is not fenced for the primary that is being upgraded`,
-        );
+        throw new RequestRefused("stale-epoch", "this member is not fenced for this upgrade");
     }
     this.#job.save({ report: begun, to });
     if (step === "upgrade") {

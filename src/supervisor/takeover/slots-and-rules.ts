@@ -26,10 +26,7 @@ export async function readSlotsAndRules(
   const socket = isRunning ? (readPidFile(dataDirectory)?.socket ?? null) : null;
   if (socket === null) return { slots: null, access: null, history };
   const read = await readSlotsAndAccess(binDirectory, socket);
-  if (!read.ok)
-    throw unavailable(
-      `the server's replication slots and pg_hba.conf rules could not be read: ${read.error}`,
-    );
+  if (!read.ok) throw unavailable(`its slots and pg_hba.conf rules could not be read: ${read.error}`);
   const { slots, access, hba, ident, loadedAtMs } = read.value;
   return {
     slots,

@@ -11,15 +11,13 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
   pre_promote: "no longer runs: a former primary is fenced without a script",
   before_stop: "no longer runs; [hooks] before-switchover in guacamole.toml runs before a switchover",
   watchdog: "is not used unless guacamole.toml has [watchdog], and only with async",
-  failsafe_mode:
-    "has no counterpart: without a Raft majority, a primary keeps running with durability quorum, and stops with async",
+  failsafe_mode: "has no counterpart: a primary without a Raft majority stops only with async durability",
   check_timeline: "has no counterpart: timelines are always compared",
   create_replica_methods: "are not used: a standby is cloned from a member",
   maximum_lag_on_syncnode: "has no counterpart: whichever standbys answer first acknowledge a commit",
   nostream: "has no counterpart: the standby will stream",
   sync_priority: "has no counterpart: whichever standbys answer first acknowledge a commit",
-  primary_start_timeout:
-    "is not carried over. To restart a crashed primary before a failover: 'guacamole topology set --on-crash restart --restart-max 20s'",
+  primary_start_timeout: "is not kept: use 'guacamole topology set --on-crash restart --restart-max 20s'",
   ttl: "and its other timeouts are not carried over: guacamole has one heartbeat timeout, 6.5 s by default. To change it: 'guacamole topology set --patience 30s'",
   "restapi.certfile":
     "means that load balancers check over HTTPS, but health-listen serves plain HTTP. Point their checks at guacamole before Patroni stops",
