@@ -114,7 +114,7 @@ async function becomeReady(
       last = seen.detail;
       await systemClock.sleep(POLL_MS);
     }
-    return `PostgreSQL was started, but accepts no connections (${last}): see postgresql.log in the .guacamole directory beside the data directory`;
+    return `PostgreSQL was started, but accepts no connections (${last}): see ${statePaths(postgres.dataDir).postgresLogFile}`;
   } catch (error) {
     return messageOf(error);
   }
