@@ -75,7 +75,7 @@ export class EventQueue {
 
   #lost(firstId: number, lastId: number): Due {
     const count = lastId - firstId + 1;
-    const message = `up to ${count} notifications were never sent: the cluster no longer has their events`;
+    const message = `up to ${count} notifications were never sent: their events have expired from the cluster's history`;
     const fields = {
       count,
       hint: "'guacamole status' and 'guacamole history' show what is wrong now, and each failover.",

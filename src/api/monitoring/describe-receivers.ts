@@ -9,13 +9,13 @@ export function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
     .filter(({ isFailingLong }) => isFailingLong);
   return [...Map.groupBy(failing, ({ id }) => id)].map(([id, same]) => {
     const reporters = same.map(({ name }) => name);
-    const what = same[0]?.kind === "webhook" ? "the webhook" : "the hook on-event";
+    const what = same[0]?.kind === "webhook" ? "the webhook" : "the on-event hook";
     return {
       code: "notifications-failing",
       about: id,
       reporters,
       text: `Notifications from ${reporters.join(", ")} do not reach ${what}: ${same[0]?.problem}.`,
-      hint: "They wait, and are sent when it accepts them. 'guacamole notify test' shows what it answers to each host.",
+      hint: "They are queued until the receiver accepts them. 'guacamole notify test' shows its response to each host.",
     };
   });
 }

@@ -11,7 +11,7 @@ export function describeUnconfirmed(state: ClusterState): Warning[] {
     const { subject } = each;
     const warning = warningOf(state, each);
     if (warning === null) return [];
-    const hint = `${warning.hint} If it is meant: 'guacamole confirm ${subject}'.`;
+    const hint = `${warning.hint} If this is intended: 'guacamole confirm ${subject}'.`;
     return { ...warning, about: subject, reporters: [], hint };
   });
 }

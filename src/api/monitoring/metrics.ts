@@ -213,7 +213,7 @@ const OF_CLUSTER: readonly Metric[] = [
 
   ofMember(
     "member_primary",
-    "1 for the member that is appointed primary.",
+    "1 for the member that is the primary, or chosen for promotion.",
     ({ state }, { id }) => state.reign?.primaryId === id,
   ),
   ofMember("member_connected", "1 if the connection to the member works.", (seen, { id }, status) =>

@@ -14,7 +14,7 @@ export function describeMixedChecksums(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "checksums-differ",
-      text: `Data checksums are on for ${having}, and off for ${lacking}. Under a primary with checksums, a member without them needs a clone in place of a rewind, and in a major upgrade.`,
+      text: `Data checksums are on for ${having}, and off for ${lacking}. If the primary has checksums, a member without them must be cloned again instead of rewound, and also in a major upgrade.`,
       hint: "Run 'guacamole member stop NAME', 'pg_checksums --enable' on its data directory, and 'guacamole member start NAME'. For the primary, switch over first.",
     },
   ];

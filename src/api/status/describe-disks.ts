@@ -26,7 +26,7 @@ const HARMS: Readonly<Record<DiskPlace, string>> = {
   wal: "PostgreSQL cannot write there",
   tablespace: "PostgreSQL cannot write there",
   state: "guacamole cannot change PostgreSQL's configuration there",
-  member: "guacamole ends there once its reserve is used up, and failovers need a majority of the members",
+  member: "guacamole stops on that host once its reserved space is used up, and a failover needs a majority of the members",
   backups: "backups fail",
 };
 
@@ -85,7 +85,7 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast:
   );
   const sentences = [
     `The disk of ${name} with ${listed(places, PLACES, ", ")} (${path}) ${state}: ${left}.`,
-    ...(taken.length === 0 ? [] : [`Taken by: ${taken.join(", ")}.`]),
+    ...(taken.length === 0 ? [] : [`Used by: ${taken.join(", ")}.`]),
     `${isFull(disk) ? "Until it has room" : "When it is full"}, ${listed(places, HARMS, "; ")}.`,
   ];
   const remedies = takers.flatMap((each) => remedyFor(each, disk, status) ?? []);
@@ -119,9 +119,9 @@ function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): st
     case "kept":
       return `Most of the kept data is in ${path}: see docs/install.md before you remove any.`;
     case "backups":
-      return `A retention removes old backups from ${path}: 'guacamole backup expire --dry-run' shows why they stay.`;
+      return `Old backups in ${path} are removed only by a retention policy: 'guacamole backup expire --dry-run' shows why they are kept.`;
     case "own":
-      return `Remove only what others have put into ${path}.`;
+      return `In ${path}, remove only files that are not guacamole's own.`;
     case "other":
       return `'du -x${disk.lacks === "inodes" ? " --inodes" : ""}' finds the other files.`;
     default:
@@ -144,7 +144,7 @@ function whyWalIsKept({ archiveFailure, idleSlots = [], slots, keptWal }: Member
   ];
   return reasons.length > 0
     ? reasons.join(", and ")
-    : "max_wal_size, wal_keep_size and replication slots ('guacamole slot list') say how much is kept";
+    : "max_wal_size, wal_keep_size and replication slots ('guacamole slot list') determine how much is kept";
 }
 
 /** A slot in use is always a little behind. */

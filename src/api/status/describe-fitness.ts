@@ -12,22 +12,22 @@ import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";
 
 const byItself = (name: string) =>
-  `guacamole restarts or replaces it within seconds where that is safe. Otherwise run 'guacamole member restart ${name}', which also ends a pause of replay`;
+  `guacamole restarts PostgreSQL or fails over within seconds, if that is safe. Otherwise run 'guacamole member restart ${name}', which also resumes paused WAL replay`;
 
 const HINTS: Readonly<
   Record<RefusalCause, (name: string, snapshot: ClusterSnapshot, id: MemberId) => string>
 > = {
   memory: (name) =>
-    `${byItself(name)}. Something removes its files in /dev/shm: 'guacamole doctor' on that host tells whether systemd's RemoveIPC does.`,
-  socket: (name) => `${byItself(name)}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
+    `${byItself(name)}. Something deletes PostgreSQL's files in /dev/shm: 'guacamole doctor' on that host checks whether it is systemd's RemoveIPC.`,
+  socket: (name) => `${byItself(name)}. Exclude [postgres] socket-dir from programs that clean up temporary files.`,
   "socket-directory": () =>
-    "Make that directory, owned by PostgreSQL's user. Then guacamole restarts or replaces the server.",
+    "Create that directory, owned by PostgreSQL's user. guacamole then restarts PostgreSQL or fails over.",
   fault: (name, snapshot, id) =>
     `See ${logPathOf(snapshot, id)} on ${name}. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
   full: (_name, snapshot, id) =>
-    `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit that is named")}`,
+    `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit named in the warning")}`,
   stopping: (name) =>
-    `Somebody began a shutdown there, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
+    `Somebody began a smart shutdown on ${name}, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
 };
 
 const FREE_SPACE = "A disk of that host is full: free space on it.";
@@ -48,7 +48,7 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
     const { cause, why } = refusal;
     const whom =
       cause === "socket" || cause === "socket-directory"
-        ? "local sessions, also guacamole's"
+        ? "sessions on its Unix socket, including guacamole's"
         : "new sessions";
     return [
       {
@@ -75,7 +75,7 @@ export function describeDamage(snapshot: ClusterSnapshot): Warning[] {
         member: name,
         reporters: [],
         text: `PostgreSQL on ${name} has found ${wordDamage(damage)} (checksum failure at ${toInstant(damage.atMs)}). There may be more: pages are checked only when they are read.`,
-        hint: `Check the disk of that host; ${logPathOf(snapshot, id)} names the damaged file. If another member's data is sound, run ${switchover}'guacamole member reinit ${name}'. If you have repaired the damage: 'guacamole confirm damaged-pages'.`,
+        hint: `Check the disk of that host; ${logPathOf(snapshot, id)} names the damaged file. If another member's data is intact, run ${switchover}'guacamole member reinit ${name}'. If you have repaired the damage: 'guacamole confirm damaged-pages'.`,
       },
     ];
   });
@@ -107,7 +107,7 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warning[] {
           about: first.database,
           reporters,
           text: `${what} on ${where}: ${first.why}. Indexes on text may give wrong results there.`,
-          hint: `Give all hosts the same C library and ICU. If that is the new version, run REINDEX DATABASE on the primary, and then ${refreshOf(first)}.`,
+          hint: `Give all hosts the same C library and ICU. If the new version is to stay, run REINDEX DATABASE on the primary, and then ${refreshOf(first)}.`,
         },
       ];
     const isOfPrimaryAlone = members.length > 1 && same.every(({ id }) => id === reign?.primaryId);

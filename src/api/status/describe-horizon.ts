@@ -25,8 +25,8 @@ interface Placed extends Holder {
 
 /** `vacuumdb` cannot connect to `template0`. */
 function vacuumAdvice(wraparound: Wraparound): string {
-  const what = stopsWrites(wraparound) ? "Writes go on" : "The warning ends";
-  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} when autovacuum has done template0, too.`;
+  const what = stopsWrites(wraparound) ? "Writes resume" : "The warning ends";
+  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} once autovacuum has also frozen template0.`;
 }
 
 export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
@@ -35,7 +35,7 @@ export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
   if (reign === null || wraparound === undefined) return [];
   const { kind, database, left, holder } = wraparound;
   const primary = memberName(snapshot.state, reign.primaryId);
-  const refused = kind === "transaction" ? "all writes" : "locks that transactions share";
+  const refused = kind === "transaction" ? "all writes" : "row locks shared by several transactions";
   const when = left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
   const held =
     holder === null ? null : describeHolder(snapshot.state, follow(snapshot, reign.primaryId, holder));
@@ -108,14 +108,14 @@ function describeHolder(
   const standby = memberBehind(state, holder)?.name;
   if (standby !== undefined)
     return {
-      cause: `the standby ${standby} has asked for them (hot_standby_feedback)`,
-      remedy: `See that ${standby} runs and replays its WAL, and end its oldest transaction (pg_stat_activity there).`,
+      cause: `the standby ${standby} still needs them (hot_standby_feedback)`,
+      remedy: `Check that ${standby} is running and replaying WAL, and end its oldest transaction (pg_stat_activity there).`,
     };
   if (kind === "slot" && name === SITE_SLOT)
     return {
       cause:
-        "the head of the other site has asked for them (hot_standby_feedback), since it copies logical slots",
-      remedy: "See that it replays its WAL, and end its oldest transaction (pg_stat_activity there).",
+        "the standby leader of the other site still needs them (hot_standby_feedback), since it copies logical slots",
+      remedy: "Check that it is replaying WAL, and end its oldest transaction (pg_stat_activity there).",
     };
   switch (kind) {
     case "prepared":
@@ -136,7 +136,7 @@ function describeHolder(
       const first =
         database === null
           ? "Start the slot's standby, or end its oldest transaction"
-          : "Let the slot's user catch up";
+          : "Let the slot's consumer catch up";
       return {
         cause: `the replication slot ${name} on ${member} needs them`,
         remedy: `${first}. If nothing needs the slot: ${drop}.`,
@@ -149,7 +149,7 @@ function describeHolder(
       };
     case "standby":
       return {
-        cause: `the standby ${name}, which streams from ${member}, has asked for them (hot_standby_feedback)`,
+        cause: `the standby ${name}, which streams from ${member}, still needs them (hot_standby_feedback)`,
         remedy: `End the oldest transaction on ${name}, or turn hot_standby_feedback off there.`,
       };
   }

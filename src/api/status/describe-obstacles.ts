@@ -26,7 +26,7 @@ function foundBy(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly me
 }
 
 const NAMES_HINT =
-  "Repair DNS on these hosts, or put the names into /etc/hosts: the rest happens by itself. A name that exists only while its container runs comes back with it.";
+  "Fix DNS on these hosts, or add the names to /etc/hosts; guacamole then reconnects automatically. The name of a stopped container resolves again when the container starts.";
 
 function describeNames(snapshot: ClusterSnapshot): Warning[] {
   const told = foundBy(snapshot).flatMap(({ member, names = [] }) =>
@@ -36,8 +36,8 @@ function describeNames(snapshot: ClusterSnapshot): Warning[] {
   );
   if (told.length === 0) return [];
   const effect = foundBy(snapshot).every(({ names = [] }) => names.every(({ isRemembered }) => isRemembered))
-    ? "Connections go to the addresses that these names last had, so a member that gets another address is not found."
-    : "Open connections go on, but a failover or a restart needs new ones.";
+    ? "guacamole uses the last known addresses, so it cannot find a member whose address changes."
+    : "Open connections still work, but a failover or a restart needs new ones.";
   const text = `${told.join("; ")}. ${effect}`;
   const reporters = foundBy(snapshot).flatMap(({ member, names = [] }) => (names.length === 0 ? [] : member));
   return [{ code: "name-unresolved", reporters, text, hint: NAMES_HINT }];
@@ -66,8 +66,8 @@ function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
   const { following } = snapshot.state;
   const ofPassword =
     following?.source == null
-      ? "The members' password is set by the site that writes: both sites need release 0.5.0 or later, and 'guacamole upgrade finish'."
-      : `Members use the password of the source's login. Give the present one with 'guacamole site set', and let the source store it for ${REPLICATION_ROLE} with password_encryption = 'scram-sha-256'.`;
+      ? "The members' password is set by the primary site: both sites need release 0.5.0 or later, and 'guacamole upgrade finish'."
+      : `Members use the password of the source's login. Set the current one with 'guacamole site set', and let the source store it for ${REPLICATION_ROLE} with password_encryption = 'scram-sha-256'.`;
   return foundBy(snapshot).flatMap(({ member, upstream, names = [] }) => {
     if (upstream === undefined || lacksAddress(names, upstream.address)) return [];
     return [
@@ -75,7 +75,7 @@ function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
         code: "primary-unreachable",
         member,
         text: `${member} gets no WAL, because it cannot connect to PostgreSQL on ${primary}: ${upstream.why}`,
-        hint: `${following != null && upstream.why.includes("password") ? ofPassword : "Repair what this message names."} ${member} keeps trying, and streams again by itself.`,
+        hint: `${following != null && upstream.why.includes("password") ? ofPassword : "Fix that error: check the firewall, the address and the certificates."} ${member} keeps trying, and resumes streaming automatically.`,
       },
     ];
   });

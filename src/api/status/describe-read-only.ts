@@ -33,7 +33,7 @@ export function adviceOnReadOnly(snapshot: ClusterSnapshot): Told {
   return [
     {
       text: `${READ_ONLY} is on for ${listOf(meant)}: writes are refused there, ${UNLESS}.`,
-      hint: `If that is not meant, take it out of the declaration, or else run ALTER ROLE … RESET ${READ_ONLY}. ${OPEN_SESSIONS}`,
+      hint: `If that is not intended, remove the setting from the spec, or else run ALTER ROLE … RESET ${READ_ONLY}. ${OPEN_SESSIONS}`,
     },
   ];
 }
@@ -82,7 +82,7 @@ function describeOverrides(overrides: readonly Override[]): Told {
   const meant =
     database === null
       ? ""
-      : ` If it is meant, declare it, which ends this warning: 'guacamole database set ${shellWord(database)} --set ${READ_ONLY}=on'.`;
+      : ` If it is intended, add it to the spec, which clears this warning: 'guacamole database set ${shellWord(database)} --set ${READ_ONLY}=on'.`;
   return [
     {
       text: `${READ_ONLY} is on for ${listOf(overrides)}: the primary refuses writes there, ${UNLESS}.`,

@@ -163,7 +163,7 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "majority-lost",
-      text: `There is no majority: this member reaches too few others, so there is no failover and no change of settings. It expects ${known}.${cause}`,
+      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It looks for ${known}.${cause}`,
       hint: `${namesBeforeMajority(snapshot)}${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
@@ -190,7 +190,7 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
       : [
           {
             text: `The logical replication slot ${slot}: ${problem}.`,
-            hint: "'guacamole slot list' shows all consumers; docs/logical-replication.md says how they go on after a failover.",
+            hint: "'guacamole slot list' shows all consumers; docs/logical-replication.md explains how they continue after a failover.",
           },
         ],
   );
@@ -198,7 +198,7 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
 
 /** For a cluster with the default rules that was formed without `--require-tls`. */
 export const TLS_ADVICE = {
-  text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data in clear.",
+  text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data unencrypted.",
   hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
 };
 
@@ -239,7 +239,7 @@ function describeUnguarded(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "commits-unguarded",
-      text: `Commits of ${unguarded.join(", ")} wait for no standby: a setting there lowers synchronous_commit. A failover may lose them.`,
+      text: `Commits of ${unguarded.join(", ")} wait for no standby, so a failover may lose them. A role or database setting lowers synchronous_commit.`,
       hint: "Run ALTER ROLE or ALTER DATABASE … RESET synchronous_commit. Open sessions keep the old value until they reconnect.",
     },
   ];
@@ -259,7 +259,7 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
       {
         code: "standby-name-shared",
         member: name,
-        text: `More than one server receives WAL under the name of ${name} (${rivals.join("; ")}). Commits do not wait for ${name} until only one does.`,
+        text: `More than one server streams WAL with the application_name of ${name} (${rivals.join("; ")}). Commits do not wait for ${name} until only one does.`,
         hint: `If the host of ${name} was copied, stop guacamole and PostgreSQL on the copy. If it is another program, give it another application_name.`,
       },
     ];
@@ -274,7 +274,7 @@ function describeDeclared(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "declared-otherwise",
-      text: `Some roles, databases, publications, subscriptions or slots on the primary are not as declared: ${impossible} could not be applied, ${drift} were changed manually.`,
+      text: `Some roles, databases, publications, subscriptions or slots on the primary differ from the spec: ${impossible} could not be applied, ${drift} were changed manually.`,
       hint: "'guacamole role list', 'guacamole database list', 'guacamole publication list', 'guacamole subscription list' and 'guacamole slot list' show which, and why.",
     },
   ];
@@ -297,7 +297,7 @@ function describeOverlaps({ spec }: ClusterState, now: string): Warning[] {
       code: "passwords-overlap",
       reporters: [],
       text: `The previous password still works for ${told.slice(0, OVERLAPS_TOLD).join("; ")}${more}.`,
-      hint: "'guacamole role overlap ROLE' ends or extends that time.",
+      hint: "'guacamole role overlap ROLE' ends or extends that overlap.",
     },
   ];
 }
@@ -316,15 +316,15 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     const why = status?.startProblem;
     if (status == null || why === undefined) return [];
     // The message may be in any language, so the advice goes by what guacamole has found out itself.
-    const repair = `Repair what the message names on ${name}: PostgreSQL then starts by itself.`;
+    const repair = `Fix that error on ${name}: PostgreSQL then starts automatically.`;
     let hint = `${repair} If that is a parameter, see 'guacamole config show'. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
     if (lacksRoomToStart(status))
-      hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`;
+      hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts automatically.`;
     else if (why.startsWith(ENDS_AT_START))
       hint = `${repair} Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
     // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
     else if (why.includes("postgresql.auto.conf"))
-      hint = `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
+      hint = `Remove that line from the file on ${name}: PostgreSQL then starts automatically. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
     else if (why.endsWith(RUNS_AS_BEFORE))
       hint = "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
@@ -334,7 +334,7 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
 function describeConfigProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const why = statusOf(snapshot, id)?.configProblem;
-    const hint = `Correct the file on ${name}: PostgreSQL then reads it by itself.`;
+    const hint = `Correct the file on ${name}: PostgreSQL then reloads it automatically.`;
     return why === undefined
       ? []
       : [{ code: "config-rejected", member: name, text: `${name}: ${why}.`, hint }];
@@ -360,7 +360,7 @@ function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
     return {
       code: "superuser-locked-out",
       reporters: same.map(({ name }) => name),
-      text: `guacamole cannot log in to PostgreSQL as superuser on ${same.map(({ name }) => name).join(", ")}: ${why}. Failover works; declared roles and break-glass access do not.`,
+      text: `guacamole cannot log in to PostgreSQL as superuser on ${same.map(({ name }) => name).join(", ")}: ${why}. Failover works, but changes to managed roles and break-glass access do not.`,
       hint: `As another superuser, on the primary: ${remedy}.`,
     };
   });
@@ -413,7 +413,7 @@ function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
         code: "slot-unused",
         member: name,
         keeping: { member: name, slots: told.map((slot) => slot.name) },
-        text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
+        text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. A slot does not move to the new primary in a failover or switchover.`,
         hint: idleSlotHint(snapshot.state, first, name, isPrimary),
       },
     ];
@@ -423,11 +423,11 @@ function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
 function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, isPrimary: boolean): string {
   const drop = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
   if (!declaredLogicalSlots(spec.declared).some(({ name }) => name === slot.name))
-    return `${drop} Whatever uses it needs a slot on each primary: '${slotAddCommand(slot)}'.`;
+    return `${drop} If its consumer must survive a failover, let guacamole manage the slot: '${slotAddCommand(slot)}'.`;
   // On the primary a declared slot that is dropped by SQL is made anew.
   return isPrimary
     ? `Start its consumer. If nothing needs it: 'guacamole slot remove ${slot.name}'.`
-    : `${drop} It is declared, so each primary gets its own.`;
+    : `${drop} It is a managed slot, so guacamole creates it on each new primary.`;
 }
 
 /** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */
@@ -447,7 +447,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
             {
               member: problem.member,
               text: `The replication slot ${slot} is missing on ${problem.member}: ${problem.problem}.`,
-              hint: `It is tried again by itself. ${remove} gives it up.`,
+              hint: `guacamole keeps trying to create it. If it is not needed: ${remove}.`,
             },
           ]),
       ...(kept < KEPT_BYTES_TOLD
@@ -455,7 +455,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
         : [
             {
               keeping: { member: primary ?? "", slots: [name] },
-              text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "whatever uses it"} is behind, or away.`,
+              text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "its consumer"} is lagging or disconnected.`,
               hint: `If nothing needs it: ${remove}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
             },
           ]),
@@ -497,7 +497,7 @@ function describeArchiveConflicts(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "archive-differs",
-      text: `The archive has other contents than the cluster under these names: ${conflicts.join(", ")}. Nothing was overwritten, and a restore fails there.`,
+      text: `The WAL archive has files with different contents than this cluster's files of the same names: ${conflicts.join(", ")}. Nothing was overwritten, and a restore would fail at those files.`,
       hint: "If the archive belongs to this cluster alone, move these files out of it. The right ones are then archived.",
     },
   ];
@@ -522,7 +522,7 @@ function describeFailingLoops(snapshot: ClusterSnapshot): Warning[] {
       member,
       about: name,
       text: `The background task ${name} keeps failing on ${member}: ${problem}`,
-      hint: `It is tried again by itself. The log of ${member} has it as loop.failed.`,
+      hint: `guacamole keeps retrying it. Search the log of ${member} for loop.failed.`,
     })),
   );
 }
@@ -550,7 +550,7 @@ function describeSyslogProblems(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-const SYSLOG_HINT = "It continues by itself when the daemon answers. Nothing else waits for it.";
+const SYSLOG_HINT = "Sending resumes automatically when the syslog daemon responds. Nothing else is blocked.";
 
 const LOST_HINT =
-  "'guacamole audit' has all changes, and each member's log has its refusals (audit.refused).";
+  "'guacamole audit' still lists all changes, and each member's log has the refused requests (audit.refused).";

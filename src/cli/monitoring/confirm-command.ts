@@ -27,8 +27,8 @@ export function confirmCommand(ports: CliPorts) {
           }),
         ({ unconfirmed }) =>
           unconfirmed.length === 0
-            ? "No warning waits for a confirmation now.\n"
-            : `These still wait for a confirmation: ${unconfirmed.join(", ")}.\n`,
+            ? "No warning is left to confirm.\n"
+            : `Still unconfirmed: ${unconfirmed.join(", ")}.\n`,
       ),
     );
 }

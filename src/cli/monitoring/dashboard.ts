@@ -55,7 +55,7 @@ const PANELS: readonly Panel[] = [
   }),
   stat(
     "Primary",
-    "The member that is appointed primary.",
+    "The member that is the primary.",
     `${seen("guacamole_member_primary", "member")} == 1`,
     {
       legend: "{{member}}",
@@ -106,7 +106,7 @@ const PANELS: readonly Panel[] = [
   ),
   graph(
     "WAL written",
-    "By the primary.",
+    "WAL written by the primary.",
     `clamp_min(deriv((${seen("guacamole_primary_written_lsn_bytes")})[$__rate_interval:$__interval]), 0)`,
     "WAL",
     "Bps",

@@ -5,7 +5,7 @@ import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
 import { type Connecting, connectionString, driverOptions, FORMATS, TARGETS } from "./connection-string.ts";
 
 const NO_LIMITS =
-  "This string has no time limits, so a dead host holds a client for minutes. Name the driver with --format: see docs/drivers.md.\n";
+  "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/drivers.md.\n";
 
 /** No string and no option gets these past a dead host. */
 const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
@@ -14,7 +14,7 @@ const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
 };
 
 const PAST_POOLERS =
-  "This string leads past the poolers, so a switchover ends its sessions. --pooler names them.\n";
+  "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
 
 /** `guacamole dsn` */
 export function dsnCommand(ports: CliPorts) {
@@ -59,11 +59,11 @@ export function dsnCommand(ports: CliPorts) {
       const [dsn, needed] = [connectionString(cluster, asked), driverOptions(asked)];
       printResult(ports, options.output, { dsn, ...(needed && { options: needed }) }, () => `${dsn}\n`);
       if (needed !== null)
-        ports.terminal.err(`Connect with these options, which no string can hold: ${needed}\n`);
+        ports.terminal.err(`Also pass these options to the driver, which cannot read them from the string: ${needed}\n`);
       const stopped = options.address === undefined ? STOPPED_BY_DEAD_HOST[options.format] : undefined;
       if (stopped !== undefined)
         ports.terminal.err(
-          `${stopped} does not get past a dead host. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
+          `${stopped} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
         );
       const isPlain = options.format === "uri" || options.format === "keywords";
       if (isPlain && ports.terminal.isInteractive) ports.terminal.err(NO_LIMITS);

@@ -123,11 +123,11 @@ function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     cluster.isCutOff === true
       ? `${cluster.freshness.answeredBy} cannot reach a majority of the members. If those are running, they may have another primary: run 'guacamole status' on their hosts`
       : null,
-    decision === null || decision.reason === "steady" ? null : `now: ${decision.text}`,
-    decision?.wayOut == null ? null : `what helps: ${decision.wayOut}`,
+    decision === null || decision.reason === "steady" ? null : `Raft leader ${decision.by}: ${decision.text}`,
+    decision?.wayOut == null ? null : `what to do: ${decision.wayOut}`,
     cluster.switchover === null
       ? null
-      : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase}`,
+      : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase === "stop" ? "stopping the primary" : "promoting"}`,
     ...cluster.warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
     // Absent in the answer of a member of release 0.2.0.
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),

@@ -91,7 +91,7 @@ export const WARNINGS = {
   ),
   "read-only-by-default": warning(
     "default_transaction_read_only is on, and writes are refused.",
-    "`guacamole status` says where it is set, and how to reset it. If it is intended, declare it with `guacamole database set`.",
+    "`guacamole status` says where it is set, and how to reset it. If it is intended, add it to the spec with `guacamole database set`.",
   ),
   "name-unresolved": warning(
     "A member cannot resolve another member's host name. It uses the address that the name last had, if it knows one.",
@@ -143,7 +143,7 @@ export const WARNINGS = {
   ),
   "subscription-lends-superuser": warning(
     "A subscription may run code on an ordinary role's table as the superuser, which lets that role run programs on the host.",
-    "Remove the code from the tables that the warning names, or review it and make a superuser the owner of the tables and their functions. From PostgreSQL 16, a declared subscription runs unprivileged if no privileged role owns any of its tables. For published tables, subscribe with hosts and a role that is not a superuser.",
+    "Remove the code from the tables that the warning names, or review it and make a superuser the owner of the tables and their functions. From PostgreSQL 16, a managed subscription runs unprivileged if no privileged role owns any of its tables. For published tables, subscribe with hosts and a role that is not a superuser.",
   ),
   "passwords-overlap": info(
     "After a rotation, the previous password of a role still works.",
@@ -190,7 +190,7 @@ export const WARNINGS = {
     "`guacamole status` says why. The next window tries again; `guacamole restart --pending-only` restarts now.",
   ),
   "superuser-locked-out": warning(
-    "guacamole cannot log in as superuser. Failover works; declared roles and break-glass access do not.",
+    "guacamole cannot log in as superuser. Failover works; changes to managed roles and break-glass access do not.",
     "Run the statement that `guacamole status` prints, as another superuser on the primary.",
   ),
   "sessions-refused": critical(
@@ -279,7 +279,7 @@ export const WARNINGS = {
   ),
   "slot-unused": warning(
     "A member retains WAL for an inactive replication slot.",
-    "Start its consumer, or drop the slot with the statement that `guacamole status` prints. If the slot must survive a failover, declare it with `guacamole slot add`.",
+    "Start its consumer, or drop the slot with the statement that `guacamole status` prints. If the slot must survive a failover, let guacamole manage it with `guacamole slot add`.",
   ),
   "slot-lost": warning(
     "PostgreSQL has removed WAL that a slot needed, so its consumer cannot continue.",
@@ -290,7 +290,7 @@ export const WARNINGS = {
     "Let the consumer keep reading; the copy is then complete within a minute. `guacamole slot list` shows each copy.",
   ),
   "slot-behind": warning(
-    "A declared slot retains more than 1 GB of WAL, or is missing on a member.",
+    "A managed slot retains more than 1 GB of WAL, or is missing on a member.",
     "Start its consumer; `guacamole slot list` shows each slot. If nothing needs the slot, run `guacamole slot remove NAME`.",
   ),
   "member-far-behind": warning(
@@ -407,7 +407,7 @@ export const WARNINGS = {
   ),
   "path-in-data": warning(
     "A path of guacamole.toml is inside PostgreSQL's data directory. A clone or a restore would remove its files.",
-    "Stop guacamole on that host, move the files elsewhere, change guacamole.toml, and start it again. PostgreSQL runs on.",
+    "Stop guacamole on that host, move the files elsewhere, change guacamole.toml, and start it again. PostgreSQL keeps running.",
   ),
   "authority-changing": info(
     "The cluster's certificate authority is being replaced.",

@@ -117,7 +117,7 @@ function primary(view: HealthView | null): Verdict {
   if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
   const postgres = postgresOf(view);
   if (postgres?.kind !== "primary")
-    return no("this member is the appointed primary, but its PostgreSQL does not run as primary yet");
+    return no("this member was chosen as primary, but its PostgreSQL is not promoted yet");
   return isWritable(view.state, view.selfId, postgres)
     ? yes("PostgreSQL accepts writes")
     : no("PostgreSQL is primary, but too few standbys stream: a commit would wait");
@@ -137,39 +137,39 @@ function leader(view: HealthView | null): Verdict {
   if (self === null) return no("this member has not checked its PostgreSQL yet");
   const { reign } = state;
   if (reign === null) {
-    if (existingServes(view) !== "primary") return no("no primary has been appointed");
+    if (existingServes(view) !== "primary") return no("the cluster has no primary");
     return self.postgres.kind === "foreign" && self.postgres.existing?.mayBeReplaced === true
-      ? no("Patroni has ended here without a pause, and may have another primary")
-      : yes("the PostgreSQL that is not guacamole's yet is a primary");
+      ? no("Patroni was stopped here without being paused, and may have promoted another primary")
+      : yes("PostgreSQL is a primary, and is not managed by guacamole yet");
   }
   if (reign.primaryId !== view.selfId) return no("another member is the primary");
   if (!isReigning(reign, self)) return no("fenced: this primary is being replaced");
   if (view.mayBeOver === true)
-    return no("the member does not answer, and no standby shows that it is still primary");
-  return yes("appointed for the current epoch");
+    return no("guacamole is not responding here, and no standby confirms that this is still the primary");
+  return yes("this member is the cluster's primary");
 }
 
 /** As with Patroni it passes also while the source is away: readers stay. */
 function standbyLeader(view: HealthView | null): Verdict {
-  if (view?.isHead !== true) return no("this member is not the head of a cluster that follows");
+  if (view?.isHead !== true) return no("this member is not the standby leader of a standby cluster");
   return postgresOf(view)?.kind === "standby"
-    ? yes("the head of a cluster that follows")
-    : no("no running standby");
+    ? yes("the standby leader of a standby cluster")
+    : no("PostgreSQL is not running as a standby");
 }
 
 function replica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const standby = postgresOf(view);
   const isExisting = existingServes(view) === "standby";
-  if (standby?.kind !== "standby" && !isExisting) return no("no running standby");
+  if (standby?.kind !== "standby" && !isExisting) return no("PostgreSQL is not running as a standby");
   if (view.state.reign?.primaryId === view.selfId) return no("appointed primary");
   if (view.balancing.isExcluded) return no("has the tag no-load-balance");
   if (standby?.kind !== "standby") return tagVerdict(view, query);
   if (standby.late !== undefined) return no("replays WAL with a delay");
-  if (view.isUnknown === true) return no("has other data than this member had");
+  if (view.isUnknown === true) return no("the data directory was replaced or restored manually");
   if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
   const wanted = query.get("replication_state");
-  if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state differs");
+  if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state is not the requested one");
   const tags = tagVerdict(view, query);
   if (!tags.isOk) return tags;
   return lagVerdict(view, query.get("lag"), "replayed");
@@ -184,7 +184,7 @@ function lagVerdict(view: HealthView, text: string | null, kind: "received" | "r
   const size = parseByteSize(text);
   if (!size.ok) return no("the parameter lag is not a size (1048576, 16kB, 10MB are)");
   const standby = postgresOf(view);
-  if (standby?.kind !== "standby") return no("no running standby");
+  if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const { receivedLsn, replayedLsn } = standby;
   const newestLsn = Math.max(view.primaryLsn ?? 0, receivedLsn);
   const bytes = newestLsn - (kind === "received" ? receivedLsn : replayedLsn);
@@ -214,7 +214,7 @@ function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
     if (!key.startsWith("tag_")) continue;
     const name = key.slice(4);
     const tag = Object.hasOwn(tags, name) ? tags[name]?.toLowerCase() : undefined;
-    if (tag !== value.toLowerCase()) return no("a tag differs");
+    if (tag !== value.toLowerCase()) return no("a tag does not have the requested value");
   }
   return yes("tags match");
 }
@@ -272,9 +272,9 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   const asPrimary = primary(view);
   if (asPrimary.isOk || view === null) return asPrimary;
   if (memberOf(view)?.kind === "witness") return yes("a witness, which has no PostgreSQL");
-  if (existingServes(view) === "standby") return yes("a standby that is not guacamole's yet");
+  if (existingServes(view) === "standby") return yes("a standby that is not managed by guacamole yet");
   const standby = postgresOf(view);
-  if (standby?.kind !== "standby") return no("no running standby");
+  if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const mustStream = view.isPrimarySeen || query.get("replication_state") === "streaming";
   if (mustStream && standby.walReceiver?.status !== "streaming") return no("the standby does not stream");
   const kind = query.get("mode") === "write" ? "received" : "replayed";
@@ -287,7 +287,7 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
   if (pooler === "read-only")
-    return no("this cluster follows a primary elsewhere, so its poolers serve only reads");
+    return no("this is a standby cluster, so its poolers serve only reads");
   // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
   const draining = query.get("drain") === "404" ? ({ status: 404 } as const) : {};
   if (view.poolerClosedFor === "ending") return { ...no(WHY_CLOSED.ending), ...draining };
@@ -351,7 +351,7 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/primary": "200: PostgreSQL here accepts writes",
   "/read-write": "200: PostgreSQL here accepts writes",
   "/master": "Alias of /primary",
-  "/leader": "200: this member is appointed primary (it may not accept writes yet)",
+  "/leader": "200: this member was chosen as primary (it may not accept writes yet)",
   "/standby-leader": "200: the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
   "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",

@@ -37,7 +37,7 @@ export function productionLacks(state: ClusterState, statuses: readonly MemberSt
 function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | null {
   const lack = (why: string, command: string, note: string | null = null): Lack => ({
     code: "rehearsed-backup",
-    text: `No backup is known to restore: ${why}.`,
+    text: `No backup has been shown to be restorable: ${why}.`,
     command,
     note,
   });
@@ -50,7 +50,7 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
   // 'backup set' would move the archive away from the backups that need it.
   if (isArchiving && !hasProtection(state, "restore-command"))
     return lack(
-      "WAL is archived, and no restore_command fetches it",
+      "WAL is archived, but no restore_command is set",
       "guacamole config set restore_command='COMMAND'",
       "It has to read what your archive_command writes.",
     );
@@ -68,13 +68,13 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
     return lack("archive_mode waits for a restart", "guacamole restart");
   if (tools.length > 0 && tools.every((tool) => tool === "none"))
     return lack(
-      "no host has a place for backups",
+      "no host has a backup destination",
       "systemctl restart guacamole",
       "First set [postgres] backup-dir, or [backup] tool and stanza, in guacamole.toml on each host.",
     );
   const unscheduled = isScheduled
     ? null
-    : lack("none is made by schedule", `guacamole backup set ${SCHEDULES}`);
+    : lack("no backups are scheduled", `guacamole backup set ${SCHEDULES}`);
   // It can rehearse nothing before it writes.
   if (following != null) return unscheduled;
   const made = jobs?.backup?.succeeded;
@@ -87,10 +87,10 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
   const isSeen = statuses.some(({ archive }) => archive?.check?.newestBackupAtMs != null);
   const lacksBackup = isOwed({ state, statuses }, "backup") || (made === undefined && !isSeen);
   if (!lacksBackup && passed !== undefined && failed === undefined) return null;
-  if (isRunning) return lack("a backup or a rehearsal is still running", "guacamole operation list");
-  if (lacksBackup) return lack("none leads to the present", "guacamole backup create");
+  if (isRunning) return lack("a backup or a restore test is still running", "guacamole operation list");
+  if (lacksBackup) return lack("none can be recovered up to the present", "guacamole backup create");
   return lack(
-    failed === undefined ? "none has been rehearsed" : "the last rehearsal has failed",
+    failed === undefined ? "no restore test has run" : "the last restore test failed",
     "guacamole backup rehearse",
     failed === undefined ? null : `'guacamole operation show ${failed.operationId}' says why.`,
   );
@@ -105,13 +105,13 @@ function told(statuses: readonly MemberStatus[]): Lack | null {
   if (receivers.length > 0)
     return {
       code,
-      text: "Nobody is told of trouble: no receiver accepts the notifications.",
+      text: "Problems are reported to nobody: no receiver accepts the notifications.",
       command: "guacamole notify test",
-      note: "It shows their answers.",
+      note: "It shows the receivers' responses.",
     };
   return {
     code,
-    text: "Nobody is told of trouble: no host names a webhook or the hook on-event, and nothing has been scraping the metrics.",
+    text: "Problems are reported to nobody: no host has a webhook or an on-event hook, and nothing has been scraping the metrics.",
     command: "systemctl restart guacamole",
     note: "First set [notify] webhook-url in guacamole.toml on each host. Or have Prometheus scrape /metrics, with the alerts of 'guacamole monitoring rules'.",
   };
@@ -130,7 +130,7 @@ function tls(state: ClusterState): Lack | null {
   if (number === 0) return null;
   return {
     code: "tls",
-    text: `TLS is not required: rule ${number} lets clients on other hosts send their data in clear.`,
+    text: `TLS is not required: rule ${number} lets clients on other hosts send their data unencrypted.`,
     command:
       givenAccess(state) === undefined
         ? `guacamole hba change ${number} hostssl all all all scram-sha-256`
@@ -143,9 +143,9 @@ function poolMode(state: ClusterState): Lack | null {
   if (!lacksChosenMode(state)) return null;
   return {
     code: "pool-mode",
-    text: "Nobody has chosen the poolers' mode, so they pool by transaction, which breaks some applications.",
+    text: "No pool mode has been chosen, so the poolers use transaction pooling, which breaks some applications.",
     command: "guacamole pooler set --mode session",
-    note: "That works with every driver. Choose --mode transaction if your applications fit.",
+    note: "That works with every driver. Choose --mode transaction if your applications are compatible with it.",
   };
 }
 
@@ -159,7 +159,7 @@ function domains({ members }: ClusterState): Lack | null {
   if (zones.size + unplaced.length >= DOMAINS_MIN)
     return {
       code,
-      text: `A third failure domain is not known: no zone is set for ${unplaced.join(", ")}.`,
+      text: `guacamole cannot tell whether there are three failure domains: no zone is set for ${unplaced.join(", ")}.`,
       command: unplaced.map((name) => `guacamole member set ${name} --zone ZONE`).join(" && "),
       note: "Hosts that can fail together get the same zone.",
     };

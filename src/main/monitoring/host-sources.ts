@@ -43,7 +43,7 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
   const ofPostgres =
     (read: (postgres: PostgresConfig, signal: AbortSignal) => Promise<Content>): Source =>
     async (signal) => {
-      if (config === null) throw new Error("the host's file is not valid: 'guacamole doctor' says why");
+      if (config === null) throw new Error("the host's guacamole.toml is not valid: 'guacamole doctor' says why");
       return config.postgres === null ? WITNESS : read(config.postgres, signal);
     };
   const ofPooler = (read: (paths: StatePaths) => Promise<Content>): Source =>
@@ -117,7 +117,7 @@ function describeHost(clock: Clock): unknown {
 }
 
 function noteOf(isCut: boolean): string | undefined {
-  return isCut ? "without its earlier lines" : undefined;
+  return isCut ? "earlier lines are left out" : undefined;
 }
 
 async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {

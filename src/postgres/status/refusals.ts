@@ -50,7 +50,7 @@ const CONNECTIONS_QUERY = `
 export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
   const [row] = await sql.unsafe<{ used: number; allowed: number; reserved: number }[]>(CONNECTIONS_QUERY);
   if (row === undefined || row.used < row.allowed - row.reserved) return null;
-  const why = `all of max_connections = ${row.allowed} are in use, but for the ${row.reserved} that are reserved`;
+  const why = `all of max_connections = ${row.allowed} are in use, except for the ${row.reserved} that are reserved`;
   return { cause: "full", why };
 }
 

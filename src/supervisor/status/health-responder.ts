@@ -107,7 +107,7 @@ export class HealthResponder {
   left(line: number): void {
     if (line !== this.#line) return;
     this.#line = null;
-    this.#options.log.info("supervisor.health.answers", { why: "the member is gone" });
+    this.#options.log.info("supervisor.health.answers", { why: "the member process has stopped" });
     this.#tick();
   }
 
@@ -143,7 +143,7 @@ export class HealthResponder {
       if (this.#ports.length === 0) this.#open();
       return;
     }
-    this.#options.log.info("supervisor.health.lets-go", { why: "the next member's release shares no ports" });
+    this.#options.log.info("supervisor.health.lets-go", { why: "the member's new release cannot share its ports" });
     this.#close();
     this.#place = null;
   }
@@ -199,7 +199,7 @@ export class HealthResponder {
         told?.view == null
           ? null
           : viewAlone(told.view, { ...(await this.#options.known(told.server, isForeign)), silentMs });
-      const verdict = check(view, searchParams, "the member does not answer: its supervisor does");
+      const verdict = check(view, searchParams, "the member process is not responding; its supervisor sent this answer");
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status, headers });
       return Response.json({ ...told?.body, reason: verdict.reason }, { status, headers });
@@ -218,7 +218,7 @@ function memberIsAway(): Response {
     title: "Not available now",
     status: 503,
     code: "starting",
-    detail: "This member does not run, or starts. Nothing was done.",
+    detail: "guacamole is stopped or still starting on this member. Nothing was done.",
     hint: "Try again in a moment, or ask another member.",
   };
   const headers = { "content-type": "application/problem+json", "retry-after": "1", connection: "close" };
