@@ -1,8 +1,8 @@
 /** The last failover in a few sentences, for whoever opens `status` or the console on the day after it. */
+import { renderDuration } from "../../base/duration.ts";
 import { pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
-import { renderMs } from "../failover/failover-steps.ts";
 import { toInstant, toSecond } from "../http/instant.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 
@@ -27,7 +27,7 @@ export function describeRecentFailover(
   const sentences = [
     `${what} at ${toSecond(atMs)}${to === null ? ", not finished" : ""}.`,
     isReason(reason) && `Cause: ${REASONS[reason]}`,
-    downtimeMs !== null && `Writes were unavailable for ${renderMs(downtimeMs)}.`,
+    downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
     count > 0 && `It emptied the unlogged tables ${first.join(", ")}${more}.`,
   ];

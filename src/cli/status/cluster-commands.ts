@@ -124,31 +124,12 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
       }
       const { terminal } = ports;
       const watching = untilNobodyReads(ports);
-      // JSON always contains the hints.
-      const advise =
-        options.output === "table" ? lastingAdvice(ports) : (cluster: ClusterDocument) => cluster;
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
-        const text = await watchOnce(async () => advise(await read()), options.output, render);
+        const text = await watchOnce(read, options.output, render);
         terminal.out(`${clear}${text}`);
       } while (await pause(watching, WATCH_MS));
     });
-}
-
-/** Most states of a failover end before a person could do anything. */
-const ADVICE_AFTER_MS = 5_000;
-
-/** Hides the hint for a state that has not lasted yet. */
-function lastingAdvice({ clock }: CliPorts): (cluster: ClusterDocument) => ClusterDocument {
-  let since: { readonly reason: string | undefined; readonly atMs: number } | null = null;
-  return (cluster) => {
-    const { decision } = cluster;
-    const nowMs = clock.nowMs();
-    if (since === null || since.reason !== decision?.reason)
-      since = { reason: decision?.reason, atMs: nowMs };
-    const isEarly = nowMs - since.atMs < ADVICE_AFTER_MS;
-    return decision === null || !isEarly ? cluster : { ...cluster, decision: { ...decision, wayOut: null } };
-  };
 }
 
 /** `--watch` continues if the member cannot be reached for a moment. */
