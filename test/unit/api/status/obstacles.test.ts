@@ -167,7 +167,7 @@ test("a primary is not called writable while it is cut off, or its standbys conf
   expect(stuck(9_000, 0).isWritable).toBe(true);
   expect(stuck(9_000, 2_000)).toMatchObject({
     isWritable: false,
-    reason: expect.stringContaining("confirm"),
+    reason: expect.stringContaining("acknowledge"),
   });
   expect(writability(seeing({ reason: "cut-off" })).reason).toContain("read-only");
 });
