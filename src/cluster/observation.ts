@@ -475,6 +475,8 @@ export interface StandbyStatus extends PauseSeen {
   readonly late?: LateStatus;
   /** By its host's wall clock. Absent: not known. */
   readonly startedAtMs?: number;
+  /** The running server's version, such as `17.5`. Absent: SQL has not told it, or a release before 0.6.0. */
+  readonly version?: string;
   /** Read it with `status/checksums.ts`. */
   readonly lacksChecksums?: true;
   /** This server was told to promote, so its newest timeline may be its own. Absent: it was not. */
@@ -508,6 +510,8 @@ export interface PrimaryStatus extends PauseSeen {
   readonly timeline: TimelineId;
   /** By its host's wall clock. Absent: not known. */
   readonly startedAtMs?: number;
+  /** The running server's version, such as `17.5`. Absent: SQL has not told it, or a release before 0.6.0. */
+  readonly version?: string;
   /** Read it with `status/checksums.ts`. */
   readonly lacksChecksums?: true;
   /** `pg_current_wal_flush_lsn()`. */

@@ -2,6 +2,7 @@ import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
+import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
 import { asFarAsKnown } from "../cluster/replication/standby-progress.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
@@ -27,6 +28,10 @@ export interface ClusterSnapshot {
   readonly seenLsn?: Lsn | null;
   /** With `init = "auto"`: what this host waits for, as a clause. Absent: people form and initialize the cluster. */
   readonly founding?: string;
+  /** When this member saw the primary at which position. Absent: a lag in time is not known. */
+  readonly walTimes?: Pick<WalTimes, "ageBeyondMs"> | null;
+  /** The others have told this member that it is removed, and it is about to exit. Absent or null: they have not. */
+  readonly ownRemoval?: { readonly isErased: boolean } | null;
 }
 
 /** The view of a leader in this member's place. For facts that only a leader knows, it has the most careful value. */
@@ -188,6 +193,15 @@ export function lagOf(
     receivedBytes: Math.max(0, newestLsn - receivedLsn),
     replayedBytes: Math.max(0, newestLsn - replayedLsn),
   };
+}
+
+/** The age of the oldest WAL that a standby had not replayed at its last report. It is 0 behind an idle primary. Null: unknown. */
+export function replayLagMsOf(snapshot: ClusterSnapshot, status: MemberStatus | null): number | null {
+  if (status?.postgres.kind !== "standby" || snapshot.walTimes == null || newestLsnOf(snapshot) === null)
+    return null;
+  const { replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
+  const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
+  return Math.max(0, Math.round(snapshot.walTimes.ageBeyondMs(replayedLsn, atMs)));
 }
 
 /** What the Raft leader reports about its decisions. Null: unknown here. */

@@ -22,6 +22,7 @@ export interface ServedMember
     | "sharedHashes"
     | "stalledReason"
     | "isStranded"
+    | "ownRemoval"
     | "form"
     | "join"
     | "fromBackup"
@@ -50,6 +51,7 @@ export function apiPorts(
     consensus: () => plane()?.consensus ?? null,
     localStatus: () => plane()?.memberLoop.status ?? null,
     seenLsn: () => plane()?.leaderLoop.primaryLsn ?? null,
+    walTimes: () => plane()?.walTimes ?? null,
     outage: () => plane()?.outageWatch.look() ?? null,
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),

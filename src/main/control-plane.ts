@@ -27,6 +27,7 @@ import { calmMsOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { Ask } from "../cluster/host-calls.ts";
 import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
+import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
 import { LEAVE_MS_MIN } from "../cluster/pooler/pooler.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
@@ -77,6 +78,7 @@ export interface ControlPlane extends CalledMember, DeclaredLoops {
   /** Before this process ends, since its host may be going down: poolers send their readers to another server. */
   readonly sendReadersAway: () => Promise<void>;
   readonly measureHost: () => Promise<HostMeasures>;
+  readonly walTimes: WalTimes;
 }
 
 /** What the process has already. */
@@ -280,6 +282,7 @@ async function startLoops(
       });
     },
     measureHost: gauges.measure,
+    walTimes: gauges.times,
     consensus,
     certificates,
     memberLoop,

@@ -9,6 +9,7 @@ import type { ServerUsers, UnloggedTables } from "../cluster/failover/price-fact
 import type { DataOrigin } from "../cluster/members/data-origin.ts";
 import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
+import type { ServerUsage } from "../cluster/status/host-survey.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
@@ -29,6 +30,7 @@ import { endSessionsOf } from "../postgres/roles/end-sessions.ts";
 import { LinkRole } from "../postgres/site/link-role.ts";
 import { readIdAges } from "../postgres/status/id-ages.ts";
 import { readOrigin } from "../postgres/status/read-origin.ts";
+import { readUsage } from "../postgres/status/read-usage.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
 import { usualPlaces } from "../postgres/takeover/released-config.ts";
 import { installationOf } from "../postgres/versions.ts";
@@ -117,6 +119,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
   readonly serverUsers: (deadlineMs: number) => Promise<ServerUsers>;
+  readonly usage: (deadlineMs: number) => Promise<ServerUsage>;
   readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
   readonly endSessionsOf: (roles: readonly string[], deadlineMs: number) => Promise<EndedSessions>;
@@ -157,6 +160,7 @@ export function ownPostgres(
     releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
     serverUsers: (deadlineMs) => readServerUsers(place, probe.home, deadlineMs),
+    usage: (deadlineMs) => readUsage(place, probe.home, deadlineMs),
     origin: (deadlineMs) => readOrigin(place, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
     endSessionsOf: (roles, deadlineMs) => endSessionsOf(place, probe.home, roles, deadlineMs),

@@ -216,6 +216,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "support-file": ({ supportFile }, { name }) => supportFile(name),
 
   "survey-host": (called, _request, deadlineMs) => surveyHost(called, deadlineMs / 2),
+  "read-usage": ({ local }, _request, deadlineMs) => requirePostgres(local).usage(deadlineMs - WAY_BACK_MS),
 
   "describe-machine": async (called) => (await askSupervisor(called, { kind: "describe-machine" })).machine,
   "read-settings": async (called, { names }, deadlineMs) => {

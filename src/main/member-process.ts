@@ -53,6 +53,9 @@ import { compileEagerly } from "./process/runtime-settings.ts";
 import { freePorts, sharedPorts } from "./status/shared-ports.ts";
 import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 
+/** A removed member's API answers for this long after the end, so that a `member remove` on its own host gets the result. */
+const LAST_ANSWERS_MS = 2_000;
+
 /** A turn of the member's loop that takes longer than this means that the process hangs. */
 const STALLED_MS = 30_000;
 const PEER_PORT_HINT =
@@ -80,6 +83,8 @@ export class MemberProcess {
   readonly #syslogForwarder: SyslogForwarder | null;
   /** How often the group was recovered from one survivor. */
   #recoveryEpoch = 0;
+  /** Null: this member has not been removed, or is still erasing its secrets. */
+  #ownRemoval: { readonly isErased: boolean } | null = null;
   readonly #enrolment: Enrolment;
   #startingPlane = new AbortController();
   #planeStart: Promise<ControlPlane> | null = null;
@@ -208,6 +213,7 @@ export class MemberProcess {
       memberId: () => this.#memberId,
       stalledReason: () => this.stalledReason(),
       isStranded: () => this.#stranded?.isStranded === true,
+      ownRemoval: () => this.#ownRemoval,
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),
       founding: () => this.#founder?.waitsFor ?? null,
@@ -341,13 +347,11 @@ export class MemberProcess {
   async #eraseIfRemoved(): Promise<void> {
     if (!wasRemoved(storePaths(this.#options.config.dataDir).database)) return;
     const [plane, recoveryEpoch] = [this.#plane, this.#recoveryEpoch];
-    if (plane === null) return eraseSecrets(this.#options, null);
+    if (plane === null) return void (await eraseSecrets(this.#options, null));
     const { clusterId, members, fromFiles } = plane.consensus.state;
-    await eraseSecrets(
-      this.#options,
-      { clusterId, members, memberId: plane.selfId, recoveryEpoch },
-      fromFiles,
-    );
+    const farewell = { clusterId, members, memberId: plane.selfId, recoveryEpoch };
+    this.#ownRemoval = { isErased: await eraseSecrets(this.#options, farewell, fromFiles) };
+    await this.#options.clock.sleep(LAST_ANSWERS_MS);
   }
 
   /** This member was removed or replaced. */

@@ -109,6 +109,7 @@ const lookQuery = (walNames: string): string => `
     END AS late,
     (SELECT max(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}')) AS pause_done,
     extract(epoch FROM pg_postmaster_start_time())::float8 AS started_at,
+    split_part(current_setting('server_version'), ' ', 1) AS version,
     current_setting('data_checksums') = 'off' AS lacks_checksums,
     CASE WHEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_DROPPING_DATABASE}) THEN EXISTS (
       SELECT FROM pg_locks JOIN pg_database ON classid = pg_database.tableoid AND objid = pg_database.oid
@@ -318,6 +319,7 @@ export interface ProbeRow {
   readonly pause_done?: string | null;
   /** In seconds since 1970. */
   readonly started_at: number;
+  readonly version: string;
   readonly lacks_checksums: boolean;
   /** A `DROP DATABASE` waits until this session has left its database. */
   readonly blocks_drop?: boolean | null;

@@ -12,6 +12,7 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
     systemIdentifier: row.system_identifier,
     timeline: row.timeline as TimelineId,
     startedAtMs: Math.round(row.started_at * 1_000),
+    version: row.version,
     ...(row.lacks_checksums ? { lacksChecksums: true as const } : {}),
     ...(row.pause_done == null ? {} : { pauseDone: row.pause_done }),
   };

@@ -159,6 +159,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     unloggedTables: () => Promise.reject(new Error("nobody asks at rest")),
     backends: () => Promise.reject(new Error("nothing fails at rest")),
     origin: async () => ({ encoding: "UTF8", locale: "C.UTF-8", isWhole: true, walSegmentMb: 16 }),
+    usage: () => Promise.reject(new Error("nobody asks at rest")),
     codeAuthors: async () => [],
     endSessionsOf: async () => ({ isKnown: true, ended: 0, left: 0 }),
     idleAmong: async () => [],

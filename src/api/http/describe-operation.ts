@@ -23,6 +23,7 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
     log: operation.log.map((line) => ({ at: toInstant(line.atMs), message: lineText(line) })),
     ...describeRestart(snapshot, operation),
     ...describeErasure(snapshot.state, operation),
+    ...describeOwnRemoval(snapshot, operation),
     work: !isRunning
       ? []
       : snapshot.state.members.flatMap((member) => {
@@ -36,6 +37,18 @@ function describeErasure({ removed, featureLevel }: ClusterState, { kind, member
   const gone =
     kind === "remove" && featureLevel >= 7 ? removed?.find(({ id }) => id === memberId) : undefined;
   return gone === undefined ? {} : { isErased: gone.isErased === true };
+}
+
+/** A member leaves the Raft group before the entry that ends its removal, so its own state still has the operation as running. */
+function describeOwnRemoval({ selfId, ownRemoval, nowWallMs }: ClusterSnapshot, operation: Operation) {
+  const { kind, memberId, status, finishedAtMs } = operation;
+  if (ownRemoval == null || kind !== "remove" || memberId !== selfId || status === "failed") return {};
+  return {
+    ...ownRemoval,
+    status: "succeeded",
+    phase: "succeeded",
+    finishedAt: toInstant(finishedAtMs ?? nowWallMs),
+  } as const;
 }
 
 /** The name of the token with this id, if it has one. */

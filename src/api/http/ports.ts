@@ -11,6 +11,7 @@ import type { CertificateAuthority } from "../../cluster/identity/authority-chan
 import type { WantedPods } from "../../cluster/kubernetes/pod.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
+import type { WalTimes } from "../../cluster/monitoring/wal-times.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
@@ -74,6 +75,10 @@ export interface ApiPorts {
   succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
   /** As in `ClusterSnapshot`. */
   seenLsn(): Lsn | null;
+  /** As in `ClusterSnapshot`. */
+  walTimes(): WalTimes | null;
+  /** As in `ClusterSnapshot`. */
+  ownRemoval(): { readonly isErased: boolean } | null;
   /** Null: writes are accepted, or there is no initialized cluster. */
   outage(): Outage | null;
   readonly ask: Ask;

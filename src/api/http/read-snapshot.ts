@@ -26,6 +26,8 @@ export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
     nowMs: ports.clock.nowMs(),
     nowWallMs: ports.clock.wallMs(),
     seenLsn: ports.seenLsn(),
+    walTimes: ports.walTimes(),
+    ownRemoval: ports.ownRemoval(),
   };
 }
 

@@ -9,7 +9,13 @@ import { WHY_ENDED } from "../../cluster/members/ending.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
-import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  lagOf,
+  replayLagMsOf,
+  statusOf,
+} from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
@@ -30,7 +36,8 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     postgres?.kind === "primary" || postgres?.kind === "standby" || postgres?.kind === "stopped";
   const position = postgres === undefined ? null : positionOf(postgres);
   const upstream = postgres?.kind === "standby" ? (postgres.walReceiver?.upstream ?? null) : null;
-  const lag = isUnreachable(snapshot, member.id) ? null : lagOf(snapshot, status);
+  const isHeard = !isUnreachable(snapshot, member.id);
+  const lag = isHeard ? lagOf(snapshot, status) : null;
   const pooler = poolerStatusOf(snapshot, member.id);
   return {
     id: member.id,
@@ -42,6 +49,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     position: position === null ? null : formatPosition(position),
     lagBytes: lag?.receivedBytes ?? null,
     replayLagBytes: lag?.replayedBytes ?? null,
+    replayLagMs: isHeard ? replayLagMsOf(snapshot, status) : null,
     upstream,
     follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
     reason: status?.ending === undefined ? (status?.reason ?? null) : "shutdown",
@@ -68,6 +76,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     pendingRestart: [...(status?.pendingRestart ?? [])],
     certificates: describeCertificates(status),
     syslog: status?.syslog === undefined ? null : { ...status.syslog },
+    postgresVersion: isHeard && postgres !== undefined && "version" in postgres ? postgres.version : null,
     version: status?.version ?? null,
     release: status?.release ?? null,
     supervisor:

@@ -69,6 +69,11 @@ export const MemberSchema = t.Object(
     replayLagBytes: orNull(
       t.Number({ description: "WAL that the primary has and this standby has not replayed" }),
     ),
+    replayLagMs: orNull(
+      t.Number({
+        description: "The age of the oldest WAL that this standby has not replayed, to about a second",
+      }),
+    ),
     upstream: orNull(t.String({ description: "host:port that it streams from" })),
     follows: orNull(t.String({ description: "The member that it streams from. Null: none, or unknown" })),
     reason: orNull(t.String({ description: "What the member does or waits for" })),
@@ -180,7 +185,12 @@ export const MemberSchema = t.Object(
         { description: "How the audit trail is sent to the host's syslog daemon. Null: none is configured" },
       ),
     ),
-    version: orNull(t.String()),
+    postgresVersion: orNull(
+      t.String({
+        description: "The running server's version, such as `17.5`. Null: not running, or unknown",
+      }),
+    ),
+    version: orNull(t.String({ description: "guacamole's version" })),
     release: orNull(
       t.String({
         description:
@@ -264,7 +274,7 @@ export const ForkSchema = t.Object(
       }),
       {
         description:
-          "Transactions in doubt: committed on this member only, including guacamole's own test commits. The first thousand",
+          "Transactions in doubt: committed on this member only, without guacamole's own test commits. The first thousand",
       },
     ),
     problem: orNull(t.String({ description: "Why the WAL could not be read to its end" })),

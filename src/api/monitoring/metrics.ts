@@ -6,12 +6,12 @@ import { WARNING_CODES, WARNINGS } from "../../cluster/monitoring/warning-codes.
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
   lagOf,
   leadingOf,
+  replayLagMsOf,
   seenPrimary,
   statusOf,
   writability,
@@ -262,10 +262,7 @@ const OF_CLUSTER: readonly Metric[] = [
   ofHeard(
     "standby_replay_lag_seconds",
     "Age of the oldest WAL that the standby has not replayed, counted from this member's start at the earliest. 0 on an idle cluster.",
-    (seen, status) =>
-      lagOf(seen, status) === null || status.postgres.kind !== "standby"
-        ? null
-        : seconds(seen.host.ageBeyondMs(asFarAsKnown(seen, status.memberId, status.postgres).replayedLsn)),
+    (seen, status) => seconds(replayLagMsOf(seen, status)),
   ),
   ofMember(
     "standby_apply_delay_seconds",

@@ -25,6 +25,7 @@ export function describeForMonitoring(
     return { state: "uninitialized", role: "uninitialized", ...products };
   const { postgres } = status;
   const startedAtMs = "startedAtMs" in postgres ? postgres.startedAtMs : undefined;
+  const running = "version" in postgres ? postgres.version : status.postgresMajor?.toString();
   const common = {
     state: postgres.kind === "primary" || postgres.kind === "standby" ? "running" : postgres.kind,
     role:
@@ -37,7 +38,7 @@ export function describeForMonitoring(
     database_system_identifier: snapshot.state.systemIdentifier,
     tags: compatibleTags(snapshot.state.members.find(({ id }) => id === snapshot.selfId)),
     ...(startedAtMs === undefined ? {} : { postmaster_start_time: compatibleTime(startedAtMs) }),
-    ...(status.postgresMajor === undefined ? {} : { server_version: status.postgresMajor * 10_000 }),
+    ...(running === undefined ? {} : { server_version: versionNumber(running) }),
     ...((status.pendingRestart ?? []).length === 0 ? {} : { pending_restart: true }),
     ...((snapshot.state.pauses ?? []).length === 0 ? {} : { pause: true }),
     // Without a leader the field is absent. In the metrics that is 0, which alerts compare with the time.
@@ -70,6 +71,11 @@ export function describeForMonitoring(
     };
   }
   return common;
+}
+
+/** As `server_version_num` has it: `15.20` is 150020, and `19rc1` is 190000. */
+function versionNumber(version: string): number {
+  return Number.parseInt(version, 10) * 10_000 + Number.parseInt(version.split(".")[1] ?? "0", 10);
 }
 
 /** As PostgreSQL writes it in UTC: with a blank, and the zone as a number. */

@@ -34,3 +34,15 @@ export const HostSchema = t.Object(
 );
 
 export type HostDocument = Static<typeof HostSchema>;
+
+export const UsageSchema = t.Object(
+  {
+    member: t.String(),
+    connections: t.Number({ description: "Client connections, including guacamole's and the poolers'" }),
+    maxConnections: t.Number(),
+    sizeBytes: orNull(t.Number({ description: "Of all databases, without WAL. Null: not measured in time" })),
+  },
+  { title: "Usage" },
+);
+
+export type UsageDocument = Static<typeof UsageSchema>;

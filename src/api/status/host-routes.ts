@@ -1,15 +1,15 @@
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
-import { SURVEY_HOST } from "../../cluster/status/calls.ts";
+import { isOpen } from "../../cluster/observation.ts";
+import { READ_USAGE, SURVEY_HOST } from "../../cluster/status/calls.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { type HostDocument, HostSchema } from "./host-documents.ts";
-
-/** However many ask, the hosts are called once in this time. It is the call's deadline, so rounds do not pile up behind a frozen host. */
-const ROUND_MS = SURVEY_HOST.deadlineMs;
+import { type HostDocument, HostSchema, type UsageDocument, UsageSchema } from "./host-documents.ts";
 
 export function hostRoutes() {
-  let round: { readonly beganAtMs: number; readonly hosts: Promise<HostDocument[]> } | null = null;
+  const hosts = inRounds<HostDocument[]>(SURVEY_HOST.deadlineMs);
+  const usage = inRounds<UsageDocument[]>(READ_USAGE.deadlineMs);
   return [
     read("GET /v1/hosts", {
       scope: "viewer",
@@ -18,15 +18,37 @@ export function hostRoutes() {
       description:
         "Each host is asked now, and has a second to answer. Requests within a second get the same answer. It needs no majority.",
       answers: { 200: t.Array(HostSchema) },
-      show: ({ ports, state: { members }, snapshot: { nowMs } }) => {
-        if (round === null || nowMs - round.beganAtMs >= ROUND_MS) {
-          const hosts = Promise.all(members.map((member) => describeHost(ports, member, members)));
-          round = { beganAtMs: nowMs, hosts };
-        }
-        return round.hosts;
-      },
+      show: ({ ports, state: { members }, snapshot: { nowMs } }) =>
+        hosts(nowMs, () => Promise.all(members.map((member) => describeHost(ports, member, members)))),
+    }),
+    read("GET /v1/postgres/usage", {
+      scope: "viewer",
+      group: "postgres",
+      summary: "Show each member's connections and database size",
+      description:
+        "Each running server is asked now; requests within three seconds get the same answer. A member is left out if it does not answer in that time, or runs a release before 0.6.0.",
+      answers: { 200: t.Array(UsageSchema) },
+      show: ({ ports, snapshot }) => usage(snapshot.nowMs, () => describeUsage(ports, snapshot)),
     }),
   ];
+}
+
+/** However many ask, the hosts are called once in `roundMs`. That is the call's deadline, so rounds do not pile up behind a frozen host. */
+function inRounds<Answer>(roundMs: number) {
+  let round: { readonly beganAtMs: number; readonly answer: Promise<Answer> } | null = null;
+  return (nowMs: number, ask: () => Promise<Answer>): Promise<Answer> => {
+    if (round === null || nowMs - round.beganAtMs >= roundMs) round = { beganAtMs: nowMs, answer: ask() };
+    return round.answer;
+  };
+}
+
+async function describeUsage(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<UsageDocument[]> {
+  const answers = snapshot.state.members.map(async ({ id, name: member }) => {
+    if (isUnreachable(snapshot, id) || !isOpen(statusOf(snapshot, id)?.postgres)) return [];
+    const answer = await ports.ask(id, READ_USAGE, null);
+    return answer.ok ? [{ member, ...answer.value }] : [];
+  });
+  return (await Promise.all(answers)).flat();
 }
 
 async function describeHost(

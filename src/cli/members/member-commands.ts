@@ -17,7 +17,7 @@ import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
 import { removeCommand } from "./remove-command.ts";
 import { renderHosts } from "./render-hosts.ts";
-import { renderForks, renderMemberList } from "./render-members.ts";
+import { renderForks, renderMemberList, renderServers } from "./render-members.ts";
 import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
 import { memberStartCommand, memberStopCommand } from "./stop-commands.ts";
 
@@ -53,7 +53,7 @@ function forksCommand(ports: CliPorts) {
   return clientCommand("forks")
     .summary("list the transactions in a former primary's diverged WAL")
     .description(
-      "Lists transactions that a former primary committed but the new primary never received. This diverged WAL (a fork) is saved before the data directory is rewound, and the last three forks are kept. None of these transactions was acknowledged, unless an operator accepted data loss ('guacamole history').",
+      "Lists transactions that a former primary committed but the new primary never received, without guacamole's own test commits. This diverged WAL (a fork) is saved before the data directory is rewound, and the last three forks are kept. None of these transactions was acknowledged, unless an operator accepted data loss ('guacamole history').",
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")
@@ -66,9 +66,9 @@ function forksCommand(ports: CliPorts) {
 
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
-    .summary("list the members, with release, certificates and vote")
+    .summary("list the members, with versions, lag, connections, size and vote")
     .description(
-      "Lists the members with their role in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
+      "Lists the members with their role in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up. A second table shows each PostgreSQL server's version, replay lag, connections and the size of its databases.",
     )
     .option(...LINEARIZABLE)
     .addHelpText("after", "\nExamples:\n  guacamole member list\n  guacamole member list --output json")
@@ -76,7 +76,13 @@ function listCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const consistency = options.linearizable && "linearizable";
       const members = await client.get("/v1/members", { query: { consistency } });
-      printResult(ports, options.output, members, renderMemberList);
+      // A member of a release before 0.6.0 lacks this route. The list is still useful, and says "unknown".
+      const used = await client.get("/v1/postgres/usage").catch(() => []);
+      const listed = members.map((each) => ({
+        ...each,
+        usage: used.find(({ member }) => member === each.name) ?? null,
+      }));
+      printResult(ports, options.output, listed, (all) => `${renderMemberList(all)}\n${renderServers(all)}`);
     });
 }
 

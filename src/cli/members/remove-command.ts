@@ -29,10 +29,8 @@ export function removeCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { members, freshness } = await client.get("/v1/cluster");
       const isThere = members.some((each) => each.name === name && each.state !== "unreachable");
-      const isAsked = freshness.answeredBy === name;
-      const ends = `${name} answers this command, and cannot report the end of its own removal.`;
       const begun = await sendPriced(ports, client, options, {
-        what: `This removes ${name} from the cluster and stops its PostgreSQL.${isAsked ? ` ${ends} Another member can.` : ""}`,
+        what: `This removes ${name} from the cluster and stops its PostgreSQL.`,
         asked: { change: "remove", members: name },
         send: (query) => client.delete("/v1/members/:name", { params: { name }, query }),
       });
@@ -43,8 +41,9 @@ export function removeCommand(ports: CliPorts) {
         return;
       }
       const removed = await followOperation(ports, client, begun).catch((error: unknown) => {
+        const isAsked = freshness.answeredBy === name;
         if (!isAsked || !(error instanceof CliError) || error.exitCode !== EXIT.unknown) throw error;
-        const hint = `${ends} On another member's host, 'guacamole operation show ${begun.id}' shows the result.`;
+        const hint = `On another member's host, 'guacamole operation show ${begun.id}' shows the result.`;
         throw new CliError(EXIT.unknown, error.message, hint);
       });
       // The removal is done, whether or not the asked member still answers.

@@ -1,5 +1,6 @@
 import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
 import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
+import type { UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
@@ -40,6 +41,22 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
   );
   const notes = members.flatMap(renderOtherSupervisor);
   return notes.length === 0 ? table : `${table}\n${renderLines(notes)}`;
+}
+
+/** One row per PostgreSQL server. A member of an older release does not send the version and the lag in time. */
+export function renderServers(
+  members: readonly (MemberDocument & { usage: UsageDocument | null })[],
+): string {
+  const rows = members
+    .filter(({ kind }) => kind === "data")
+    .map(({ name, role, postgresVersion, replayLagMs, usage }) => [
+      name,
+      postgresVersion ?? "unknown",
+      role !== "standby" ? "-" : replayLagMs == null ? "unknown" : `${Math.floor(replayLagMs / 1_000)} s`,
+      usage === null ? "unknown" : `${usage.connections} of ${usage.maxConnections}`,
+      usage?.sizeBytes == null ? "unknown" : renderBytes(usage.sizeBytes),
+    ]);
+  return renderTable(["member", "postgresql", "replay lag", "connections", "size"], rows);
 }
 
 /** The tags that are set, without the priority. */
@@ -94,17 +111,12 @@ export function renderForks(forks: readonly ForkDocument[]): string {
   return forks.map(renderFork).join("\n");
 }
 
-/** A commit record does not say what its transaction wrote, and the test write (`WRITE_STATEMENTS`) goes on while a primary is cut off. */
-const OWN_COMMITS =
-  "The count and the list include any of guacamole's own test commits, which change no data. A primary makes them periodically, also while it is cut off and read-only.";
-
 function renderFork(fork: ForkDocument): string {
   const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = fork;
   const more = transactionCount - transactions.length;
   const head = [
     `timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
     ...(problem === null ? [] : [`not read completely: ${problem}`]),
-    ...(transactionCount === 0 ? [] : [OWN_COMMITS]),
   ];
   const rows = transactions.map(({ transactionId, kind, at, lsn }) => [String(transactionId), kind, at, lsn]);
   const table = rows.length === 0 ? "" : `\n${renderTable(["transaction", "", "at", "lsn"], rows)}`;

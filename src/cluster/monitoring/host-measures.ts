@@ -1,4 +1,3 @@
-import type { Lsn } from "../../base/lsn.ts";
 import type { SeenSlot } from "../replication/replication-slots.ts";
 import type { SeenDisk } from "../status/disk-room.ts";
 
@@ -9,6 +8,4 @@ export interface HostMeasures {
   readonly slots: readonly SeenSlot[];
   /** 0: there is none, or the directory cannot be read. Null: this host has no directory for backups, or it has not answered yet. */
   readonly lastBackupAtMs: number | null;
-  /** How long ago the primary was first seen to have written beyond this position. 0: it was not. */
-  ageBeyondMs(lsn: Lsn): number;
 }

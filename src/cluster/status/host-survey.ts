@@ -15,3 +15,6 @@ export interface SurveyedDisk {
   readonly usedBytes: number;
   readonly room: "enough" | "low" | "full";
 }
+
+/** What a member's PostgreSQL counts when it is asked. A null size: measuring failed, or took too long. */
+export type ServerUsage = Readonly<{ connections: number; maxConnections: number; sizeBytes: number | null }>;

@@ -1,11 +1,11 @@
 import type { ComponentChildren } from "preact";
 import { renderProgress } from "../../api/history/operation-words.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
-import type { HostDocument } from "../../api/status/host-documents.ts";
+import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { ActButton } from "../acting/act-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
-import { MemberState, PoolerState, renderLag } from "../parts/member-state.tsx";
+import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { toneOf } from "../parts/member-tone.ts";
 import { counted, listed, renderSpan } from "../parts/words.ts";
 
@@ -14,23 +14,12 @@ interface Props {
   /** The member that it streams from. */
   readonly source: string | null;
   readonly disks: HostDocument["disks"];
+  readonly usage: UsageDocument | undefined;
 }
 
 /** One member in the picture. */
-export function MemberCard({ member, source, disks }: Props) {
-  const {
-    name,
-    role,
-    state,
-    tags,
-    stopped,
-    work,
-    pooler,
-    pendingRestart,
-    lagBytes,
-    replayLagBytes,
-    seenAgoMs,
-  } = member;
+export function MemberCard({ member, source, disks, usage }: Props) {
+  const { name, role, state, tags, stopped, work, pooler, pendingRestart, seenAgoMs } = member;
   const isHeard = state !== "unreachable" && state !== "unknown";
   return (
     <div class={`member ${role} is-${toneOf(member)}`}>
@@ -48,10 +37,16 @@ export function MemberCard({ member, source, disks }: Props) {
           </Fact>
         )}
         {role === "standby" && isHeard && stopped === null && (
-          <Fact label="Lag">
-            {renderLag(lagBytes)}
-            {replayLagBytes !== lagBytes && `, ${renderLag(replayLagBytes)} to replay`}
-          </Fact>
+          <Fact label="Replay lag">{renderReplayLag(member)}</Fact>
+        )}
+        {member.kind === "data" && isHeard && stopped === null && (
+          <>
+            <Fact label="PostgreSQL">{member.postgresVersion ?? "unknown"}</Fact>
+            <Fact label="Connections">
+              {usage ? `${usage.connections} of ${usage.maxConnections}` : "unknown"}
+            </Fact>
+            <Fact label="Size">{renderLag(usage?.sizeBytes ?? null)}</Fact>
+          </>
         )}
         {!isHeard && (
           <Fact label="Last contact">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>

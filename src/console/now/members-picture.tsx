@@ -1,11 +1,17 @@
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import type { HostDocument } from "../../api/status/host-documents.ts";
+import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { SiteCard } from "../site/site-card.tsx";
 import { OTHER_SITE, withSite } from "../site/with-site.ts";
 import { MemberCard } from "./member-card.tsx";
 import { placeMembers } from "./place-members.ts";
+
+interface Props {
+  readonly cluster: ClusterDocument;
+  readonly hosts: readonly HostDocument[];
+  readonly usage: readonly UsageDocument[];
+}
 
 interface Box {
   readonly left: number;
@@ -25,13 +31,7 @@ const COLUMN_PX_MIN = 310;
 const MOVE = { duration: 500, easing: "ease-in-out" } as const;
 
 /** Who follows whom. The browser lays the cards out; the lines are drawn where they have come to stand. */
-export function MembersPicture({
-  cluster,
-  hosts,
-}: {
-  readonly cluster: ClusterDocument;
-  readonly hosts: readonly HostDocument[];
-}) {
+export function MembersPicture({ cluster, hosts, usage }: Props) {
   const places = placeMembers(withSite(cluster));
   const list = useRef<HTMLUListElement>(null);
   const measures = useSignal<Measures>({ width: 0, boxes: {} });
@@ -85,6 +85,7 @@ export function MembersPicture({
                 member={member}
                 source={source === OTHER_SITE ? (cluster.site?.other ?? "the source") : source}
                 disks={hosts.find((host) => host.member === member.name)?.disks ?? []}
+                usage={usage.find((each) => each.member === member.name)}
               />
             )}
           </li>

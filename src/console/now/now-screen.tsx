@@ -25,6 +25,7 @@ export function NowScreen({
   readonly isStale: boolean;
 }) {
   const hosts = useRead("GET /v1/hosts", {}, { everyMs: 3_000, version: shapeOf(cluster) });
+  const usage = useRead("GET /v1/postgres/usage", {}, { everyMs: 15_000, version: shapeOf(cluster) });
   const { mayAct, whyNot } = useContext(Acting);
   const { tone, headline, reason, since } = verdictOf(cluster, isStale);
   const warnings = useRef<HTMLElement>(null);
@@ -75,7 +76,11 @@ export function NowScreen({
       {cluster.reign !== null && <Safety cluster={cluster} primary={cluster.reign.primary} />}
       <Card title="Members" tools={tools}>
         {mayAct && whyNot !== null && <p class="quiet">{whyNot}</p>}
-        <MembersPicture cluster={cluster} hosts={(hosts.isStale && !isStale ? null : hosts.value) ?? []} />
+        <MembersPicture
+          cluster={cluster}
+          hosts={(hosts.isStale && !isStale ? null : hosts.value) ?? []}
+          usage={(usage.isStale ? null : usage.value) ?? []}
+        />
       </Card>
       {cluster.warnings.length > 0 && (
         <section class="attention" aria-label="Warnings" ref={warnings} tabIndex={-1}>

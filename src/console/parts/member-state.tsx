@@ -3,7 +3,7 @@ import type { MemberDocument } from "../../api/members/member-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { Status } from "./blocks.tsx";
 import { toneOf } from "./member-tone.ts";
-import type { Tone } from "./words.ts";
+import { renderSpan, type Tone } from "./words.ts";
 
 /** The state in a word. */
 export function MemberState({ member }: { readonly member: MemberDocument }) {
@@ -24,4 +24,9 @@ export function PoolerState({ state }: { readonly state: string }) {
 /** Null is not zero. */
 export function renderLag(bytes: number | null): string {
   return bytes === null ? "unknown" : renderBytes(bytes);
+}
+
+/** In time and in bytes: `3 s (16 MB)`. */
+export function renderReplayLag({ replayLagMs, replayLagBytes }: MemberDocument): string {
+  return replayLagMs === null ? "unknown" : `${renderSpan(replayLagMs)} (${renderLag(replayLagBytes)})`;
 }

@@ -4,7 +4,7 @@ import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
 import { Advice } from "../parts/command.tsx";
 import { durabilityOf } from "../parts/durability.ts";
-import { MemberState, PoolerState, renderLag } from "../parts/member-state.tsx";
+import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 import { listed, renderSpan } from "../parts/words.ts";
 import { Logical } from "./logical.tsx";
@@ -65,7 +65,7 @@ function Standbys({ cluster }: Props) {
             },
           ],
           ["Receive lag", ({ lagBytes }) => renderLag(lagBytes)],
-          ["Replay lag", ({ replayLagBytes }) => renderLag(replayLagBytes)],
+          ["Replay lag", renderReplayLag],
         ]}
       />
     </Card>

@@ -14,12 +14,12 @@ import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { readMemberTls } from "./member-files.ts";
 
-/** Never rejects. PostgreSQL's data stays. @param farewell null: nobody can be told. */
+/** Never rejects. PostgreSQL's data stays. @param farewell null: nobody can be told. @returns whether all are erased. */
 export async function eraseSecrets(
   options: MemberProcessOptions,
   farewell: Omit<Farewell, "credentials"> | null,
   fromFiles: readonly string[] = [],
-): Promise<void> {
+): Promise<boolean> {
   const { config, log } = options;
   try {
     const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(config.dataDir);
@@ -28,8 +28,10 @@ export async function eraseSecrets(
     if (config.postgres !== null) await eraseSupervisorsFiles(options, ca, fromFiles);
     log.info("member.erased", {});
     if (farewell !== null) await sayErased({ ...farewell, credentials: { cert, key, ca } });
+    return true;
   } catch (error) {
     log.warn("member.not-erased", { why: messageOf(error) });
+    return false;
   }
 }
 

@@ -1,6 +1,5 @@
 /** Measures this host when metrics are asked for. Nothing is asked of PostgreSQL or of a disk otherwise. */
 import type { OwnMember } from "../../agent/own-member.ts";
-import type { SideLoop } from "../../agent/side-loops.ts";
 import type { RoomWatch } from "../../agent/status/room-watch.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -24,14 +23,16 @@ const SLOTS_KEPT_MS = 5_000;
 const BACKUPS_KEPT_MS = 30_000;
 
 /** Its loop notes when the primary wrote which WAL. */
-export function hostGauges(options: HostGaugesOptions): SideLoop & { measure(): Promise<HostMeasures> } {
+export function hostGauges(options: HostGaugesOptions) {
   const { selfId, consensus, roomWatch, probe, ask, clock, log } = options;
   const times = new WalTimes();
   const noteWal = () => {
-    const { reign } = consensus.state;
-    const postgres =
-      reign === null ? undefined : consensus.observations.get(reign.primaryId)?.status.postgres;
-    if (postgres?.kind === "primary") times.note(postgres.writtenLsn, clock.nowMs());
+    const { reign, following } = consensus.state;
+    const firstId = following?.headId ?? reign?.primaryId;
+    const status = firstId === undefined ? undefined : consensus.observations.get(firstId)?.status;
+    const lsn =
+      status?.postgres.kind === "primary" ? status.postgres.writtenLsn : status?.source?.primary?.lsn;
+    if (lsn != null) times.note(lsn, clock.nowMs());
   };
 
   const slots = remembered<HostMeasures["slots"]>(clock, SLOTS_KEPT_MS, async () => {
@@ -57,15 +58,9 @@ export function hostGauges(options: HostGaugesOptions): SideLoop & { measure(): 
 
   const measure = async (): Promise<HostMeasures> => {
     const [seenSlots, lastBackupAtMs] = await Promise.all([slots(), lastBackup()]);
-    noteWal();
-    return {
-      disks: roomWatch.disks,
-      slots: seenSlots ?? [],
-      lastBackupAtMs,
-      ageBeyondMs: (lsn) => times.ageBeyondMs(lsn, clock.nowMs()),
-    };
+    return { disks: roomWatch.disks, slots: seenSlots ?? [], lastBackupAtMs };
   };
-  return { name: "metrics", onChange: noteWal, measure };
+  return { name: "metrics", onChange: noteWal, measure, times };
 }
 
 /**

@@ -41,6 +41,9 @@ export function parseForkName(name: string): { readonly timeline: TimelineId; re
 /** pg_waldump reports the end of the WAL as an error. */
 const END_OF_WAL = /could not find file|error in WAL record|could not read from file/;
 const NO_RECORD = /could not find a valid record/;
+/** The message of guacamole's test commit (`WRITE_STATEMENTS`), which changes no data, and goes on while a primary is isolated. */
+const TEST_WRITE =
+  /^rmgr: LogicalMessage .*? tx: +(\d+), .*? desc: MESSAGE transactional, prefix "guacamole";/;
 
 async function readTransactions(
   directory: string,
@@ -66,19 +69,24 @@ async function readTransactions(
     : `its WAL from ${formatLsn(forkLsn)} on was removed before it could be kept, so transactions may be missing here`;
   // The first segment of a timeline begins with its parent's records.
   let readLsn = -1;
+  const ownIds = new Set<number>();
   for (const start of starts) {
     const dumped = await runProgram({
       command: [
         join(binDirectory, "pg_waldump"),
         "--rmgr=Transaction",
+        "--rmgr=LogicalMessage",
         `--path=${directory}`,
         `--start=${formatLsn(start.lsn)}`,
         ...[start.lsn, start.endLsn - 1].map((lsn) => segmentName(start.timeline, lsn as Lsn, segmentBytes)),
       ],
       stillMs: BRIEF_MS_MAX,
       onOutputLine: (line) => {
+        const [, ownId] = TEST_WRITE.exec(line) ?? [];
+        if (ownId !== undefined) ownIds.add(Number(ownId));
         const transaction = parseTransaction(line);
-        if (transaction === null || transaction.lsn <= readLsn) return;
+        if (transaction === null || transaction.lsn <= readLsn || ownIds.has(transaction.transactionId))
+          return;
         readLsn = transaction.lsn;
         transactionCount += 1;
         if (transactions.length < TRANSACTIONS_TOLD_MAX) transactions.push(transaction);
@@ -126,7 +134,7 @@ const KINDS = { COMMIT: "commit", COMMIT_PREPARED: "commit", PREPARE: "prepare" 
 /** Reads a line of pg_waldump. Null: it commits nothing. */
 export function parseTransaction(line: string): ForkTransaction | null {
   const match =
-    /tx: +(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+), .*desc: (COMMIT|COMMIT_PREPARED|PREPARE) (?:\d+: |gid [^:]*: )?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[^;]*?)(?:;|$)/.exec(
+    /^rmgr: Transaction .*? tx: +(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+), .*desc: (COMMIT|COMMIT_PREPARED|PREPARE) (?:\d+: |gid [^:]*: )?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[^;]*?)(?:;|$)/.exec(
       line,
     );
   const lsn = parseLsn(match?.[2] ?? "");

@@ -39,7 +39,7 @@ export const NO_PROCESS: Refusal = {
 };
 
 /** The session that asks leaves in a moment. `reserved_connections` came with 16. */
-const CONNECTIONS_QUERY = `
+export const CONNECTIONS_QUERY = `
   SELECT
     (SELECT count(*)::int FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()) AS used,
     current_setting('max_connections')::int AS allowed,

@@ -248,7 +248,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   operations: e2e(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    ...["patroni-scenarios", "maintenance-window", "preferred-zone", "host-file", "removed-disk"],
+    ...["patroni-scenarios", "maintenance-window", "preferred-zone", "host-file", "removed-disk", "facts"],
   ),
   recovery: e2e(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],

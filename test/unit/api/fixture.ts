@@ -20,6 +20,7 @@ import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../..
 import type { Fork } from "../../../src/cluster/failover/fork.ts";
 import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
+import { WalTimes } from "../../../src/cluster/monitoring/wal-times.ts";
 import type {
   MemberStatus,
   Observation,
@@ -206,6 +207,8 @@ export interface Fake {
   readonly outcomes: Map<string, Outcome>;
   readonly events: StoredEvent[];
   appliedIndex: number;
+  readonly walTimes: WalTimes;
+  ownRemoval: { readonly isErased: boolean } | null;
   /** As after an applied entry. */
   changed(): void;
   readonly listenerCount: () => number;
@@ -283,10 +286,13 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "declared-report": () => ok({ revision: null, problems: [], corrected: [] }),
       "replication-report": () => ok({ databases: ["postgres", "sales"], subscriptions: [] }),
       "survey-host": () => ok({ disks: [], heardIds: [M1, M2, M3] }),
+      "read-usage": () => ok({ connections: 12, maxConnections: 100, sizeBytes: 23_068_672 }),
       backups: () => ok(null),
       prepare: () => ok(null),
       restore: () => ok(null),
     },
+    walTimes: new WalTimes(),
+    ownRemoval: null,
     commands: [],
     outcomes: new Map(),
     events: [],
@@ -312,6 +318,8 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       founding: () => null,
       sharedHashes: async () => [],
       seenLsn: () => null,
+      walTimes: () => fake.walTimes,
+      ownRemoval: () => fake.ownRemoval,
       outage: () => null,
       wantedPods: async () => ({ ok: true, value: null }),
       ask: async (memberId, { method, answer }, request) => {
@@ -340,7 +348,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       },
       answerDiscovery: async (question) => (question === "sealed" ? "answered" : null),
       succeedAuthority: async () => NEXT_AUTHORITY,
-      measureHost: async () => ({ disks: [], slots: [], lastBackupAtMs: null, ageBeyondMs: () => 0 }),
+      measureHost: async () => ({ disks: [], slots: [], lastBackupAtMs: null }),
       certificateListener: () => ({ port: null, problem: null }),
       signRole: async (_signer, { csrPem, role, expiresAtMs }) =>
         csrPem === "CSR"

@@ -62,7 +62,7 @@ test("a path stays one label, whatever it contains", async () => {
   const room = { freeBytes: 1, usedBytes: 2, freeInodes: 0, totalInodes: 0 };
   const disks = [{ path: '/a"}\\\nb', places: ["data", "wal"] as const, ...room }];
   const fake = createFake({
-    measureHost: async () => ({ disks, slots: [], lastBackupAtMs: null, ageBeyondMs: () => 0 }),
+    measureHost: async () => ({ disks, slots: [], lastBackupAtMs: null }),
   });
   const labels = String.raw`{member="m1",path="/a\"}\\\nb",holds="data,wal"}`;
   expect(await linesOf(fake, "disk")).toEqual([

@@ -96,6 +96,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "post /v1/cluster/initialize": "admin",
   "get /v1/consensus": "viewer",
   "get /v1/hosts": "viewer",
+  "get /v1/postgres/usage": "viewer",
   "get /v1/kubernetes/pod": "operator",
   "post /v1/console/links": "viewer",
   "post /v1/console/links/redeem": "none",

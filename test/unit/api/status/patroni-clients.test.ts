@@ -56,6 +56,16 @@ describe("check_patroni", () => {
     });
   });
 
+  test.each([
+    ["15.20", 150_020],
+    ["19rc1", 190_000],
+  ])("finds the running server's version %s", async (version, number) => {
+    const fake = createFake();
+    fake.selfId = M2;
+    fake.local = statusOf(M2, { ...STANDBY, version }, { postgresMajor: 15 });
+    expect(await json(fake, "/patroni")).toMatchObject({ server_version: number });
+  });
+
   test("finds when PostgreSQL started, and a paused replay", async () => {
     const fake = createFake();
     fake.selfId = M2;

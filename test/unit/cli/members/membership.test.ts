@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
+import { err, ok } from "../../../../src/base/result.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, PRIMARY, statusOf } from "../../api/fixture.ts";
@@ -36,11 +37,24 @@ describe("member list", () => {
     expect(out).not.toContain(wording("its-supervisor-runs-release-member"));
   });
 
+  test("shows each server's version, connections and size, and 'unknown' for an older release", async () => {
+    member.fake.local = statusOf(M1, { ...PRIMARY, version: "17.5" });
+    member.fake.hosts["read-usage"] = (id) =>
+      id === M1
+        ? ok({ connections: 12, maxConnections: 100, sizeBytes: 2 ** 30 })
+        : err("no member answers 'read-usage'");
+    const { out } = await member.guacamole(["member", "list"]);
+    expect(out).toMatch(/^m1 +17\.5 +- +12 of 100 +1\.0 GB$/m);
+    expect(out).toMatch(/^m2 +unknown +0 s +unknown +unknown$/m);
+    const [first] = JSON.parse((await member.guacamole(["member", "list", "-o", "json"])).out);
+    expect(first).toMatchObject({ postgresVersion: "17.5", usage: { connections: 12, sizeBytes: 2 ** 30 } });
+  });
+
   test("names members whose supervisor runs another release, with the reason", async () => {
     const supervisor = { release: "1.0 (a)", whyKept: "it came with a container" };
     member.fake.local = statusOf(M1, PRIMARY, { release: "1.1 (b)", supervisor });
     const { out } = await member.guacamole(["member", "list"]);
-    expect(out).toEndWith(
+    expect(out).toContain(
       `\n\n${wording("supervisor-of-other-release", "m1", "1.0 (a)", "1.1 (b)", "it came with a container")}\n`,
     );
   });
@@ -76,11 +90,28 @@ describe("member remove", () => {
     expect(err).toContain(wording("line-sentences-is-removed", "m3"));
   });
 
-  test("6: the member that answers cannot report its own end, and the hint leads to another host", async () => {
+  function makeM2Primary(): void {
     const { state } = member.fake;
     if (state?.reign == null) throw new Error("there is a primary");
     const reign = { ...state.reign, primaryId: M2, cohort: { standbyIds: [M1, M3], k: 1 } };
     member.fake.state = { ...state, reign };
+  }
+
+  test.each([true, false])(
+    "the member that answers reports its own removal; erased: %p",
+    async (isErased) => {
+      makeM2Primary();
+      member.onSleep = () => {
+        member.fake.ownRemoval = { isErased };
+      };
+      const { code, out } = await member.guacamole(["member", "remove", "m1", "--output", "json"]);
+      expect(code).toBe(0);
+      expect(JSON.parse(out)).toMatchObject({ member: "m1", status: "succeeded", isErased });
+    },
+  );
+
+  test("6: the member that answers dies before the end, and the hint leads to another host", async () => {
+    makeM2Primary();
     member.onSleep = () => {
       member.onSleep = () => {};
       void member.close();
@@ -89,7 +120,6 @@ describe("member remove", () => {
     expect(code).toBe(6);
     const [warning] = err.split("\n");
     expect(warning).toStartWith(wording("this-removes-from-cluster", "m1"));
-    expect(warning).toContain(wording("cannot-report-end"));
     expect(err).toContain(wording("on-another-member-host-guacamole"));
   });
 
