@@ -28,7 +28,7 @@ export interface ClusterSnapshot {
   readonly seenLsn?: Lsn | null;
   /** With `init = "auto"`: what this host waits for, as a clause. Absent: people form and initialize the cluster. */
   readonly founding?: string;
-  /** When this member saw the primary at which position. Absent: a lag in time is not known. */
+  /** When this member saw the primary at which position. Absent: this snapshot is not for the API, which alone shows a lag in time. */
   readonly walTimes?: Pick<WalTimes, "ageBeyondMs"> | null;
   /** The others have told this member that it is removed, and it is about to exit. Absent or null: they have not. */
   readonly ownRemoval?: { readonly isErased: boolean } | null;
@@ -185,23 +185,17 @@ export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
 export function lagOf(
   snapshot: ClusterSnapshot,
   status: MemberStatus | null,
-): { readonly receivedBytes: number; readonly replayedBytes: number } | null {
+): { readonly receivedBytes: number; readonly replayedBytes: number; readonly replayedMs: number } | null {
   const newestLsn = newestLsnOf(snapshot);
   if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
   const { receivedLsn, replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
+  // The lag in time is the age of the oldest WAL that was not replayed at the standby's last report, so it is 0 behind an idle primary.
+  const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
   return {
+    replayedMs: Math.max(0, Math.round(snapshot.walTimes?.ageBeyondMs(replayedLsn, atMs) ?? 0)),
     receivedBytes: Math.max(0, newestLsn - receivedLsn),
     replayedBytes: Math.max(0, newestLsn - replayedLsn),
   };
-}
-
-/** The age of the oldest WAL that a standby had not replayed at its last report. It is 0 behind an idle primary. Null: unknown. */
-export function replayLagMsOf(snapshot: ClusterSnapshot, status: MemberStatus | null): number | null {
-  if (status?.postgres.kind !== "standby" || snapshot.walTimes == null || newestLsnOf(snapshot) === null)
-    return null;
-  const { replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
-  const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
-  return Math.max(0, Math.round(snapshot.walTimes.ageBeyondMs(replayedLsn, atMs)));
 }
 
 /** What the Raft leader reports about its decisions. Null: unknown here. */

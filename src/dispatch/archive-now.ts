@@ -36,7 +36,7 @@ export async function archiveNow(
   const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
   const closed = isLiving
     ? await ports.ask(primaryId, PREPARE, { what: "close-wal", ...named })
-    : err("none runs");
+    : err("no primary is running");
   const known = { lastWal: archivedBy(before), endLsn: heldByMembers(before) };
   if (!closed.ok)
     return {
@@ -51,7 +51,7 @@ export async function archiveNow(
     const lastWal = archivedBy(ports.snapshot());
     if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null, closed: closed.value };
     if (ports.clock.nowMs() >= untilMs) {
-      const has = lastWal === null ? "is not known to have any file" : `has all up to ${lastWal}`;
+      const has = lastWal === null ? "is not known to have any WAL file" : `has all files up to ${lastWal}`;
       return { lastWal, endLsn, lack: `the primary's WAL goes up to ${wal}, and the archive ${has}` };
     }
     await ports.clock.sleep(POLL_MS);

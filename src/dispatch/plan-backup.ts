@@ -26,8 +26,8 @@ export function planBackup(
   const makesNone = (why: string) =>
     refused(
       "backup-refused",
-      `${member.name} makes no backup: ${why}.`,
-      "'guacamole backup list' shows those that exist.",
+      `${member.name} cannot take a backup: ${why}.`,
+      "'guacamole backup list' shows the existing backups.",
     );
   return ok({
     member,

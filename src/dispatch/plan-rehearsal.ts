@@ -38,17 +38,20 @@ export async function planRehearsal(
   if (state.featureLevel < LEVEL)
     return refused(
       "feature-level-low",
-      "Some members run a release that knows no rehearsals.",
-      "'guacamole upgrade' shows which.",
+      "Some members run a release that does not support restore tests.",
+      "'guacamole upgrade' shows each member's release.",
     );
   if (state.reign === null) return noPrimary(snapshot, "that could make a restore point");
   const command = restoreCommandIn(state);
   if (!command.ok) return command;
   if (statusOf(snapshot, state.reign.primaryId)?.postgres.kind !== "primary")
-    return none("No primary is known to run that could make a restore point.");
+    return none("A restore test needs a restore point, but no primary is known to be running.");
   const hosts = request.member === undefined ? rehearsalHosts(snapshot) : [request.member];
   if (hosts.length === 0)
-    return none("No standby runs whose host could rehearse.", "--member names any host, also the primary's.");
+    return none(
+      "No standby is running whose host could run the restore test.",
+      "Choose a host with --member, which may be the primary's.",
+    );
   const listings = await listBackups(ports, hosts);
   const listed = checkListed(listings);
   if (!listed.ok) return listed;
@@ -94,7 +97,10 @@ async function begin(
     const answer = await ports.ask(member.id, REHEARSAL, question);
     return answer.ok
       ? answer
-      : none(`${member.name} does not rehearse: ${answer.error}.`, "--member names another host.");
+      : none(
+          `${member.name} cannot run the restore test: ${answer.error}.`,
+          "Choose another host with --member.",
+        );
   };
   const running = await ask({ kind: "describe-rehearsal" });
   if (!running.ok) return running;
@@ -116,12 +122,12 @@ async function makeRestorePoint(
   if (lack !== null)
     return refused(
       "archive-behind",
-      `No restore point is known to be archived: ${lack}.`,
+      `The restore point for the test is not known to be archived: ${lack}.`,
       "'guacamole status' shows the primary and the archive.",
     );
   if (end === undefined)
     return none(
-      "The primary does not archive its WAL, so no backup leads to the present.",
+      "The primary does not archive its WAL, so no backup can be recovered up to the present.",
       "Set archive_mode and archive_command, and make a new backup.",
     );
   const expected = expectationOf(ports.snapshot().state, LATEST, null);

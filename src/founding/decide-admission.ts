@@ -19,10 +19,11 @@ export function decideAdmission(
   { instance, name, address }: Newcomer,
   there: Result<Presence, string>,
 ): Result<string | null, string> {
-  const where = `${name} says that its API is at ${address}`;
-  if (!there.ok) return err(`${where}, and there ${there.error}: correct [api] advertise on its host`);
+  const where = `${name} advertises its API at ${address}`;
+  if (!there.ok)
+    return err(`${where}, but at that address ${there.error}: correct [api] advertise on its host`);
   if (there.value.instance !== instance)
-    return err(`${where}, and ${there.value.name} answers there: correct [api] advertise on its host`);
+    return err(`${where}, but ${there.value.name} answers there: correct [api] advertise on its host`);
   const present = memberByName(state, name);
   if (present === undefined) return ok(null);
   // The former member's address leads to the newcomer, so the former process has ended and its disk is gone.

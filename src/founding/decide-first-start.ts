@@ -68,9 +68,9 @@ function whyNotAlike(ownName: string, plan: SitePlan | null, hosts: readonly Pre
   if (other === undefined) return null;
   if (plan === null || other.file === undefined) return lacksFile(plan === null ? ownName : other.name);
   const names = [ownName, other.name].toSorted().join(" and ");
-  return `the spec files of ${names} differ, or the secrets that they name: give every host the same`;
+  return `the spec files of ${names} differ, or the secrets that they name: give every host the same file and secrets`;
 }
 
 function awaitsSite(site: string): string {
-  return `it waits until the site ${site}, which is to follow this one, says that it has no data: see 'guacamole status' there. If ${site} has data, this site was lost and must not begin empty: see "Rebuild a lost site" in docs/second-site.md. To begin without ${site}, take its 'follow' out of the spec file for now`;
+  return `it waits until the site ${site}, its future standby cluster, reports that it has no data: see 'guacamole status' there. If ${site} has data, this site was lost and must not begin empty: see "Rebuild a lost site" in docs/second-site.md. To begin without ${site}, take its 'follow' out of the spec file for now`;
 }

@@ -19,7 +19,8 @@ export function decideLink(
   const refused = (why: string) => ({ kind: "refused", why }) as const;
   const { name, link, following } = state;
   if (name !== to) return refused(`it belongs to the cluster ${name}: correct 'follow.hosts'`);
-  if (state.isDrill === true) return refused("it belongs to a drill, which no site can follow");
+  if (state.isDrill === true)
+    return refused("it belongs to a disaster recovery drill, which cannot have a standby cluster");
   const anew = `run 'guacamole site unlink' there, and afterwards ${NEW_SECRET}`;
   if (following != null)
     return refused(
@@ -35,7 +36,7 @@ export function decideLink(
     );
   if (isSpent(state, sharedHash))
     return refused(
-      `the secret has made a link before, or was in the file at a 'guacamole site unlink': ${NEW_SECRET}`,
+      `the secret was already used for a link, or was in the spec file during a 'guacamole site unlink': ${NEW_SECRET}`,
     );
   if (state.featureLevel < 7)
     return refused(`not all members of ${name} run release 0.5.0: finish its upgrade`);

@@ -170,7 +170,10 @@ export class FirstStart {
       ([why, all]) => `${all.map(({ address }) => address).join(", ")}: ${why}`,
     );
     const kind = isRefused && !isLater ? "ask" : "wait";
-    return err({ kind, why: `it is to follow the site ${site}, and waits for a link (${said.join("; ")})` });
+    return err({
+      kind,
+      why: `it will be a standby cluster of the site ${site}, and waits for a link (${said.join("; ")})`,
+    });
   }
 }
 

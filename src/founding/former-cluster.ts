@@ -66,17 +66,17 @@ export function holdForStorage(
   if (sign !== null)
     return {
       kind: "ask",
-      why: `all hosts are empty, but the cluster has a backup or an archive (${sign}). If their disks are late, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${form}`,
+      why: `all hosts are empty, but the cluster has a backup or an archive (${sign}). If their disks are not mounted yet, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${form}`,
     };
   if (findings === null)
     return {
       kind: "wait",
-      why: `it looks for a backup of an earlier cluster. If that storage hangs, ${form} begins without it`,
+      why: `it is checking for a backup of an earlier cluster. If that storage hangs, ${form} begins without it`,
     };
   const unread = findings.find((each) => "problem" in each);
   if (unread === undefined) return null;
   return {
     kind: "ask",
-    why: `all hosts are empty, and it is not known whether ${unread.place} has a backup of the cluster (${unread.problem}). It goes on once that can be read. To begin without data all the same, run ${form} on one host`,
+    why: `all hosts are empty, and it is not known whether ${unread.place} has a backup of the cluster (${unread.problem}). Initialization continues once that storage can be read. To begin without data anyway, run ${form} on one host`,
   };
 }

@@ -74,7 +74,7 @@ export function parseQuestion(text: string): Result<Question, string> {
   const { from, fromId, to, toId } = said ?? {};
   if (kind === "link" && isText(from) && isText(fromId) && isText(to) && (toId === null || isText(toId)))
     return ok({ kind, from, fromId, to, toId });
-  return err("the question is of another release");
+  return err("the request comes from an incompatible release");
 }
 
 export function parseAnswer(text: string): Result<Answer, string> {
@@ -85,7 +85,9 @@ export function parseAnswer(text: string): Result<Answer, string> {
     return ok({ kind, why, clusterId });
   if (kind === "refused" && isText(why)) return ok({ kind, why });
   const presence = kind === "presence" ? parsePresence(said?.["presence"]) : null;
-  return presence === null ? err("its answer is of another release") : ok({ kind: "presence", presence });
+  return presence === null
+    ? err("its answer comes from an incompatible release")
+    : ok({ kind: "presence", presence });
 }
 
 function parsePresence(value: unknown): Presence | null {

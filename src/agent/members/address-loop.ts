@@ -61,7 +61,7 @@ export async function proposeMove(self: Proposer, id: MemberId, addresses: Membe
     DEADLINE_MS,
     memberName(self.consensus.state, id),
   );
-  if (kind !== "applied") throw new Error(`the leader did not take the addresses: ${kind}`);
+  if (kind !== "applied") throw new Error(`the Raft leader did not record this member's addresses: ${kind}`);
 }
 
 function moveOf(memberId: MemberId, addresses: MemberAddresses) {

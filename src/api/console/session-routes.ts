@@ -146,7 +146,7 @@ function sessionOf({ session }: Caller): Session {
   throw new ApiProblem({
     status: 403,
     code: "ticket-required",
-    detail: "This request is about the session of a ticket, and has no ticket.",
+    detail: "This request needs the ticket of a console session, and has none.",
     hint: "'POST /v1/console/sessions' gives one for a token. Send it over TLS, not over the Unix socket.",
   });
 }

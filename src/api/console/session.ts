@@ -52,7 +52,7 @@ export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): str
       wasIdentityChanged(state, credential.generation))
   )
     return "the settings for identity providers or client certificates have changed";
-  return endsAtMs !== null && wallMs >= endsAtMs ? "its time is over" : null;
+  return endsAtMs !== null && wallMs >= endsAtMs ? "it has reached its time limit" : null;
 }
 
 /** As in `Grant`. */

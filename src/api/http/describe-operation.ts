@@ -41,13 +41,13 @@ function describeErasure({ removed, featureLevel }: ClusterState, { kind, member
 
 /** A member leaves the Raft group before the entry that ends its removal, so its own state still has the operation as running. */
 function describeOwnRemoval({ selfId, ownRemoval, nowWallMs }: ClusterSnapshot, operation: Operation) {
-  const { kind, memberId, status, finishedAtMs } = operation;
+  const { kind, memberId, status } = operation;
   if (ownRemoval == null || kind !== "remove" || memberId !== selfId || status === "failed") return {};
   return {
     ...ownRemoval,
     status: "succeeded",
     phase: "succeeded",
-    finishedAt: toInstant(finishedAtMs ?? nowWallMs),
+    finishedAt: toInstant(nowWallMs),
   } as const;
 }
 

@@ -8,16 +8,22 @@ const CHOOSE =
   "If this cluster is the one to keep, 'guacamole recover confirm CLUSTER' stops the other. If it is a drill or a copy, keep applications and the archive away from it.";
 
 const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: string]>> = {
-  "not-told": ["It is not told to stop, because a cluster from a backup may be a drill", CHOOSE],
-  "survivor-takes-part": [
-    "It does not stop, because the recovered member has gone on in its cluster",
+  "not-told": [
+    "It is not told to stop, because this cluster was created from a backup and may be a disaster recovery drill",
     CHOOSE,
   ],
-  "survivor-is-no-member": ["It does not stop, because the recovered member is not in its cluster", CHOOSE],
-  "lived-on": ["It does not stop, because its cluster has worked after the recovery", CHOOSE],
+  "survivor-takes-part": [
+    "It does not stop, because the member that this cluster was recovered from is active in the old cluster again",
+    CHOOSE,
+  ],
+  "survivor-is-no-member": [
+    "It does not stop, because the member that this cluster was recovered from does not belong to the old cluster",
+    CHOOSE,
+  ],
+  "lived-on": ["It does not stop, because the old cluster has kept running after the recovery", CHOOSE],
   agrees: ["It stops unless another member of its cluster objects", CHOOSE],
   "no-answer": [
-    "It does not answer when it is told to stop, as no release before 0.5.0 does",
+    "It does not answer the request to stop, which releases before 0.5.0 do not support",
     `If this cluster is the one to keep, ${BY_HAND}.`,
   ],
   "other-recovery": [

@@ -46,14 +46,14 @@ function describeOther(
       ? "If that is a mistake, put the right data back: it is tested again at each start."
       : null,
     reign !== null && reign.primaryId !== id
-      ? `'guacamole member reinit ${name}' gives it up, and clones ${name} from the primary.`
+      ? `'guacamole member reinit ${name}' discards that data, and clones ${name} from the primary.`
       : null,
     `'guacamole restore adopt ${name}' makes it the cluster's data: everything that was written since is lost.`,
   ];
   return {
     code: "restored-by-hand",
     member: name,
-    text: `Somebody has put other data in the data directory of ${name}: ${foundBy}. ${state}.${ended}${failed}`,
+    text: `The data directory of ${name} was replaced outside guacamole: ${foundBy}. ${state}.${ended}${failed}`,
     hint: hints.filter((hint) => hint !== null).join(" "),
   };
 }
@@ -62,7 +62,7 @@ function describeDelayed({ name }: Member, { detail }: MemberStatus): Warning {
   return {
     code: "delayed-data-kept",
     member: name,
-    text: `${name} cannot follow the primary any more: ${detail}. It is a delayed standby, so its older data stays in its data directory, and gets no more changes.`,
-    hint: `Read what you need from it. Then 'guacamole member reinit ${name}' gives it up, and clones ${name} again.`,
+    text: `${name} cannot follow the primary any more: ${detail}. It is a delayed standby, so its older data is kept in its data directory, and receives no more changes.`,
+    hint: `Read what you need from it. Then 'guacamole member reinit ${name}' discards that data, and clones ${name} again.`,
   };
 }

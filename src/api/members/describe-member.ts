@@ -9,13 +9,7 @@ import { WHY_ENDED } from "../../cluster/members/ending.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  lagOf,
-  replayLagMsOf,
-  statusOf,
-} from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
@@ -49,7 +43,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     position: position === null ? null : formatPosition(position),
     lagBytes: lag?.receivedBytes ?? null,
     replayLagBytes: lag?.replayedBytes ?? null,
-    replayLagMs: isHeard ? replayLagMsOf(snapshot, status) : null,
+    replayLagMs: lag?.replayedMs ?? null,
     upstream,
     follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
     reason: status?.ending === undefined ? (status?.reason ?? null) : "shutdown",

@@ -26,7 +26,7 @@ function describeHostFiles(snapshot: ClusterSnapshot): Warning[] {
     const { notInForce, keysInData } = heardStatusOf(snapshot, id) ?? {};
     const warnings: Warning[] = [];
     if (notInForce !== undefined) {
-      const hint = `Until then the former values hold on ${name}.`;
+      const hint = `Until then, the previous values stay in effect on ${name}.`;
       warnings.push({
         code: "host-file-ignored",
         member: name,

@@ -33,7 +33,7 @@ export const formerRoutes = [
       if (state.formerClusters === undefined)
         throw conflict(
           "not-recovered",
-          "This cluster knows of none that it was recovered from. Nothing was changed.",
+          "This cluster has no record of a cluster that it was recovered from. Nothing was changed.",
           "Send this to the recovered cluster. After a recovery with a release before 0.5.0, stop the former members on their hosts.",
         );
       return { kind: "confirm-recovery" };

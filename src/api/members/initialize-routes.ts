@@ -43,7 +43,7 @@ export const initializeRoutes = [
       const small = isNew && !isExisting ? whyWalTooSmall(state.spec, options.walSegmentMb) : null;
       if (small !== null)
         throw invalidInput(
-          `${small.cause}. No data was made.`,
+          `${small.cause}. Nothing was initialized.`,
           `${small.wayOut}, or choose smaller segments.`,
         );
       return { kind: "initialize", memberId: member.id, operationId, options };

@@ -88,8 +88,8 @@ export const memberRoutes = [
       throw new ApiProblem({
         status: 503,
         code: "member-unreachable",
-        detail: `The transactions that ${name} keeps cannot be read: ${forks.error}.`,
-        hint: "Try again when it runs: 'guacamole member list' shows its state.",
+        detail: `The diverged WAL on ${name} cannot be read: ${forks.error}.`,
+        hint: "Try again when the member is running. 'guacamole member list' shows its state.",
       });
     },
   }),
@@ -167,7 +167,7 @@ export const memberRoutes = [
         throw conflict(
           "member-unsuitable",
           `${member.name} is the primary, which the others are cloned from. Nothing was changed.`,
-          "'guacamole switchover' makes another member primary. Then it can be cloned.",
+          "Run 'guacamole switchover' first, then reinitialize it as a standby.",
         );
       return {
         kind: "reinitialize-member",

@@ -94,7 +94,7 @@ export const restartRoutes = [
       throw new ApiProblem({
         status: 503,
         code: "member-unreachable",
-        detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
+        detail: `PostgreSQL on ${member.name} was not reloaded: ${reloaded.error}.`,
         hint: "'guacamole status' shows its state.",
       });
     },
@@ -108,7 +108,7 @@ export const restartRoutes = [
   steeringRoute(
     "cancel",
     "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a restore test",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a restore test and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];
 
@@ -177,7 +177,7 @@ async function planRestart(ports: ApiPorts, operationId: string, planned: Planne
     throw conflict(
       "not-pending",
       "No restart is pending. Nothing was restarted.",
-      "Members report a new one within seconds: 'guacamole config diff'.",
+      "After a parameter change, it takes a few seconds until 'guacamole config diff' shows the pending restart.",
     );
   if (onlyIfPending) requireEffect(snapshot, reign, waiting);
   // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their

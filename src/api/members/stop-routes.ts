@@ -66,7 +66,7 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   if (kind === "witness")
     throw conflict(
       "member-unsuitable",
-      `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
+      `${name} has no PostgreSQL. Its host can be switched off as long as a majority of the voters keeps running.`,
     );
   const reign = requireFollowedReign(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");

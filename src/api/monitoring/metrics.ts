@@ -11,7 +11,6 @@ import {
   isUnreachable,
   lagOf,
   leadingOf,
-  replayLagMsOf,
   seenPrimary,
   statusOf,
   writability,
@@ -262,7 +261,7 @@ const OF_CLUSTER: readonly Metric[] = [
   ofHeard(
     "standby_replay_lag_seconds",
     "Age of the oldest WAL that the standby has not replayed, counted from this member's start at the earliest. 0 on an idle cluster.",
-    (seen, status) => seconds(replayLagMsOf(seen, status)),
+    (seen, status) => seconds(lagOf(seen, status)?.replayedMs),
   ),
   ofMember(
     "standby_apply_delay_seconds",

@@ -36,7 +36,7 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   const hasMajority = voting.size > voters / 2;
   const stray = whole.find((one) => whole.some((other) => isStray(one, other)));
   if (stray !== undefined && !hasMajority) {
-    const advice = `${stray.memberName} was promoted or restored without guacamole, so it may lack acknowledged commits, and have others. Compare again without it, unless you want its data`;
+    const advice = `${stray.memberName} was promoted or restored without guacamole, so it may lack acknowledged commits, and have commits that no other member has. Compare again without it, unless you want its data`;
     return { ranked, best: null, advice };
   }
   const current = whole.filter(({ lacks }) => lacks === undefined);
@@ -84,7 +84,7 @@ function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): s
   if (hasMoreWal(member, best))
     return `has more WAL, which would be lost, but ${flaws.length > 0 ? "its log is damaged" : "is delayed"}`;
   if (isForked(member, best))
-    return "may have WAL that a later primary left out: with async durability or after an accepted loss, that may be acknowledged commits";
+    return "may have diverged WAL that a later primary never received: with asynchronous replication or after an accepted data loss, it may contain acknowledged commits";
   if (!hasNewerLog && !(member === best && lacks !== undefined)) return null;
   if (flaws.length > 0) return "has a newer log, but it is damaged";
   return lacks === "delayed" ? "is delayed" : lacks === "witness" ? "is a witness" : "has less WAL";

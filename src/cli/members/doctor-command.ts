@@ -35,15 +35,8 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     if (!existsSync(socket)) return [];
     const client = await openClient(ports, { socket });
     const { lacks } = await client.get("/v1/production", { deadlineMs: ANSWER_MS });
-    if (lacks.length === 0)
-      return [
-        {
-          subject,
-          state: "good",
-          detail: "nothing is known to be lacking in the setup; 'guacamole status' shows current failures",
-          hint: null,
-        },
-      ];
+    const detail = "no gaps were found in the setup; 'guacamole status' shows current failures";
+    if (lacks.length === 0) return [{ subject, state: "good", detail, hint: null }];
     return lacks.map(({ code, text, command, note }) => ({
       subject,
       state: "doubtful",
@@ -56,14 +49,8 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     if (!(error instanceof CliError)) throw error;
     // A file that cannot be used is a finding already.
     if (error.exitCode === EXIT.usage || isProblem(error, "not-formed")) return [];
-    return [
-      {
-        subject,
-        state: "doubtful",
-        detail: `it is not known what the cluster lacks: ${error.message}`,
-        hint: null,
-      },
-    ];
+    const detail = `the cluster's setup could not be checked: ${error.message}`;
+    return [{ subject, state: "doubtful", detail, hint: null }];
   }
 }
 

@@ -60,7 +60,7 @@ async function awaitVote(
   const { reason, refusal } = await client.get("/v1/consensus");
   throw new CliError(
     EXIT.unknown,
-    `${member.name} is not a ${wish} yet: ${refusal ?? reason ?? "the leader has not reported why"}`,
+    `${member.name} is not a ${wish} yet: ${refusal ?? reason ?? "the Raft leader has not reported why"}`,
     "The setting is saved, and takes effect later. 'guacamole consensus' shows the Raft group.",
   );
 }

@@ -219,7 +219,7 @@ function renderNewGroup(made: NewGroup): string {
     `${made.memberName} is now a cluster of its own: '${made.clusterName}' (${made.newClusterId}).`,
     ...made.kept.map((each) => `  Kept: ${each}`),
     ...made.elsewhere.map((each) => `  ${each}`),
-    "Start guacamole on this host; 'guacamole status' shows the rest.",
+    "Start guacamole on this host; then check 'guacamole status'.",
     "",
   ].join("\n");
 }

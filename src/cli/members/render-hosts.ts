@@ -5,7 +5,7 @@ import { renderLines, renderTable } from "../client/render-table.ts";
 /** `guacamole member hosts`: who hears whom, then the disks, then the hosts that gave no answer. */
 export function renderHosts(hosts: readonly HostDocument[]): string {
   const links = renderTable(
-    ["member", "hears", "does not hear"],
+    ["member", "reaches", "cannot reach"],
     hosts.map((host) => [host.member, renderLinks(host, true), renderLinks(host, false)]),
   );
   const disks = renderTable(

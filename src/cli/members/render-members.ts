@@ -107,7 +107,7 @@ function renderCaughtUp({ isCaughtUp, matchLag }: MemberDocument): string {
 
 /** `guacamole member forks` */
 export function renderForks(forks: readonly ForkDocument[]): string {
-  if (forks.length === 0) return "There are none: this member was never rewound.\n";
+  if (forks.length === 0) return "This member has no saved diverged WAL: it was never rewound.\n";
   return forks.map(renderFork).join("\n");
 }
 
@@ -115,7 +115,7 @@ function renderFork(fork: ForkDocument): string {
   const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = fork;
   const more = transactionCount - transactions.length;
   const head = [
-    `timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
+    `Diverged WAL of timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
     ...(problem === null ? [] : [`not read completely: ${problem}`]),
   ];
   const rows = transactions.map(({ transactionId, kind, at, lsn }) => [String(transactionId), kind, at, lsn]);
@@ -140,7 +140,7 @@ export function renderConsensus(consensus: ConsensusDocument): string {
   const head = `${lines.map(withoutControls).join("\n")}\n`;
   if (consensus.followers.length === 0) return head;
   const table = renderTable(
-    ["member", "has", "lacks", "heard", "caught up"],
+    ["member", "last entry", "entries behind", "responding", "caught up"],
     consensus.followers.map(({ name, matchIndex, lag, isActive, isCaughtUp }) => [
       name,
       String(matchIndex),

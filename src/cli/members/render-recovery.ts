@@ -17,7 +17,7 @@ export function renderInspection(inspection: Inspection): string {
     `primary      ${primary === null ? "none yet" : `${primary}, epoch ${epoch}`}`,
     `end of WAL   ${describeWal(inspection)}${whyNoWal === undefined ? "" : `: ${withoutControls(whyNoWal)}`}`,
     flaws.length === 0
-      ? "every checksum is right"
+      ? "all checksums are correct"
       : `BROKEN:\n${flaws.map((flaw) => `  ${withoutControls(flaw)}`).join("\n")}`,
   ];
   return `${lines.join("\n")}\n`;

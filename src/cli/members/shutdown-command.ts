@@ -108,7 +108,7 @@ async function awaitRemoval(
     return !isCutOff && members.some(({ name }) => name === member);
   };
   if (await waitUntil(ports, msMax, isAwaited, (is) => !is))
-    throw new CliError(EXIT.failed, `${member} is still a member, although the chart has fewer.`);
+    throw new CliError(EXIT.failed, `${member} is still a member, although the Helm chart was scaled down.`);
 }
 
 /** An older supervisor would let the member start PostgreSQL again at once. @throws {CliError} */

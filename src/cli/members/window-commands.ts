@@ -81,7 +81,7 @@ function renderWindow({ window, next, restartWindow }: WindowDocument): string {
     next.map(({ start, end, isOpen }) => [
       inZone(start, timeZone),
       inZone(end, timeZone),
-      isOpen ? "open" : "to come",
+      isOpen ? "open" : "upcoming",
     ]),
   );
   const restarts =

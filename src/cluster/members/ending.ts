@@ -58,4 +58,4 @@ export const NOT_WHILE_ENDING = [
 
 /** Why nothing starts, with the way back. */
 export const WHY_ENDED =
-  "its host or pod shuts down, so PostgreSQL starts only after the next boot, or after 'guacamole shutdown --cancel' there";
+  "its host or pod is shutting down, so PostgreSQL starts only after the next boot, or after 'guacamole shutdown --cancel' there";

@@ -121,8 +121,7 @@ function Price({ cluster, query }: { readonly cluster: ClusterDocument; readonly
   if (value === null)
     return (
       <p class="quiet">
-        {failure === null ? "Looking up" : "Nothing is known of"} the rows, slots and sessions that this
-        costs.
+        {failure === null ? "Checking" : "Could not check"} the impact on sessions, slots and unlogged tables.
       </p>
     );
   return (
@@ -186,8 +185,8 @@ function Followed({ id }: { readonly id: string }) {
                 {operation.status === "succeeded"
                   ? resultOfOperation(operation)
                   : operation.status === "failed"
-                    ? "It has ended without success."
-                    : "It continues even if you close this dialog."}
+                    ? "The operation has failed."
+                    : "The operation continues even if you close this dialog."}
               </strong>
             </p>
             {operation.status === "running" && <OperationProgress operation={operation} />}

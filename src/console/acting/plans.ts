@@ -88,7 +88,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
         title: "Pause automatic failover",
         verb: "Pause",
         effects: [
-          "If the primary fails, no other member takes over until somebody resumes.",
+          "If the primary fails, no other member takes over until automatic failover is resumed.",
           "Switchovers and manual failovers still work.",
         ],
         objection: reason === "" ? "Give a reason, so that others know why." : undefined,
@@ -192,7 +192,7 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
     title: "Rolling restart",
     verb: "Restart",
     effects: [
-      `PostgreSQL restarts on ${names}, one after another. It stops at a member that does not come back.`,
+      `PostgreSQL restarts on ${names}, one after another. The restart stops if a member does not come back.`,
       ...(primary === undefined
         ? []
         : [

@@ -94,7 +94,7 @@ export async function signOut(): Promise<void> {
   const answer = await request("DELETE /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS });
   if (answer.ok && answer.value.isKnownToAll) notice.value = "You are signed out.";
   else
-    notice.value = `This tab has forgotten its ticket, but ${answer.ok ? "only this member knows" : "no member has confirmed"} that it has ended.`;
+    notice.value = `This tab is signed out, but ${answer.ok ? "only this member knows" : "no member has confirmed"} that the session has ended.`;
 }
 
 /** A request in the session's name. If its ticket is refused, the session ends. */

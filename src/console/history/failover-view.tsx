@@ -53,12 +53,12 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
         columns={[
           ["Member", ({ member }) => member],
           ["WAL position", ({ position }) => (position === null ? "unknown" : <code>{position}</code>)],
-          ["Left the old primary", ({ hasPledged }) => (hasPledged ? "yes" : "no")],
+          ["Stopped receiving from the old primary", ({ hasPledged }) => (hasPledged ? "yes" : "no")],
           [
             "Choice",
             ({ member }) =>
               member === to
-                ? "appointed"
+                ? "chosen for promotion"
                 : whyPassedOver(passedOver.find((each) => each.member === member)?.reason ?? "–"),
           ],
         ]}

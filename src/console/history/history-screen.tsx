@@ -78,7 +78,8 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
         </Card>
       ))}
       <p class="quiet">
-        Of each kind the latest are shown; <Command text="guacamole audit" /> reaches further back.
+        Only the latest entries of each kind are shown; <Command text="guacamole audit" /> reaches further
+        back.
       </p>
     </>
   );

@@ -33,7 +33,7 @@ export function Hearing({
           <tbody>
             {hosts.map(({ member, links }) => (
               <tr key={member}>
-                <th scope="row">{member} hears</th>
+                <th scope="row">{member} reaches</th>
                 {names.map((name) => (
                   <td key={name}>
                     {name !== member && (

@@ -32,7 +32,7 @@ export function MemberCard({ member, source, disks, usage }: Props) {
       <dl class="facts">
         {member.kind === "data" && <Fact label="Address">{member.postgresAddress}</Fact>}
         {source !== null && (
-          <Fact label="Follows">
+          <Fact label="Streams from">
             {source}, {member.isInCohort ? "synchronously" : "asynchronously"}
           </Fact>
         )}

@@ -67,7 +67,7 @@ function LastChange({ version }: { readonly version: number }) {
     >
       {last.kind === "switchover" ? "Switchover" : "Failover"} from {last.from}
       {last.to === null ? "" : ` to ${last.to}`}.{" "}
-      {isOver ? `Writes paused for ${renderPause(last)}.` : "It has not ended."}
+      {isOver ? `Writes were unavailable for ${renderPause(last)}.` : "No commit has been seen since."}
     </Tile>
   );
 }

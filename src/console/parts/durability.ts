@@ -8,7 +8,7 @@ export function durabilityOf({ reign, durability, warnings }: ClusterDocument): 
 } {
   if (reign === null) return { short: "None yet", long: "This cluster has no primary." };
   const { k } = reign.cohort;
-  const changing = reign.pendingCohort === null ? "" : " That rule is changing.";
+  const changing = reign.pendingCohort === null ? "" : " The synchronous standbys are changing.";
   if (k === 0) {
     const short = durability.mode === "async" ? "Asynchronous" : "On one host";
     return { short, long: `A commit waits for no standby, and can be lost with the primary.${changing}` };

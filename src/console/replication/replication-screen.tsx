@@ -52,9 +52,9 @@ function Standbys({ cluster }: Props) {
         columns={[
           ["Member", ({ name }) => name],
           ["State", (member) => <MemberState member={member} />],
-          ["Follows", ({ state, follows }) => (state === "streaming" ? follows : null) ?? "–"],
+          ["Streams from", ({ state, follows }) => (state === "streaming" ? follows : null) ?? "–"],
           [
-            "Part",
+            "Mode",
             ({ name, isInCohort, tags }) => {
               const delay = delayOf(name);
               return [
@@ -90,7 +90,7 @@ function Slots({ cluster }: Props) {
                   listed(members.filter(({ isActive }) => isActive).map(({ member }) => member)) || "–",
               ],
               [
-                "Keeps at most",
+                "Retained WAL",
                 ({ members }) => {
                   const known = members.flatMap(({ keptBytes }) => keptBytes ?? []);
                   return renderLag(known.length === 0 ? null : Math.max(...known));

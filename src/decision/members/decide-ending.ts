@@ -74,10 +74,10 @@ export function decideEnding(view: EndingView): EndingDecision {
 function decideHandOver(view: EndingView, reign: Reign): EndingDecision {
   const { snapshot, ending, attempts } = view;
   if (statusOf(snapshot, snapshot.selfId)?.postgres.kind === "stopped") return goOn();
-  if (view.refusal !== null) return goOn(`the hook before-switchover refuses: ${view.refusal}`);
+  if (view.refusal !== null) return goOn(`the before-switchover hook refused it: ${view.refusal}`);
   if (attempts >= ATTEMPTS_MAX) return goOn(`${attempts} switchovers have failed`);
   const among = staying(view);
-  if (among.length === 0) return goOn("no other member with PostgreSQL stays");
+  if (among.length === 0) return goOn("no other member with PostgreSQL stays in service");
   const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, { occasion: "needed", among });
   if (target === null)
     return mayImprove && snapshot.nowMs - view.sinceMs < TARGET_MS
@@ -100,10 +100,10 @@ function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | nu
   };
   if (primaryId !== snapshot.selfId)
     return isAt(primaryId, "handing-over", "draining")
-      ? wait(`the primary ${memberName(snapshot.state, primaryId)}, which ends too`)
+      ? wait(`the primary ${memberName(snapshot.state, primaryId)}, which is also shutting down`)
       : null;
   const isEarly = ({ id }: Member) => id !== primaryId && isAt(id, "handing-over", "draining", "in-turn");
-  return snapshot.state.members.some(isEarly) ? wait("standbys that end too") : null;
+  return snapshot.state.members.some(isEarly) ? wait("standbys that are also shutting down") : null;
 }
 
 /**

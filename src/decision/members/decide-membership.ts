@@ -71,8 +71,13 @@ function decideRemoval(
     return tell(view, member, "cohort", `${name} is being removed from the synchronous standbys`);
   }
   if (view.state.following?.headId === id)
-    return tell(view, member, "head", `waiting for another member than ${name} to stream from the source`);
-  if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL of ${name} is stopping`);
+    return tell(
+      view,
+      member,
+      "head",
+      `waiting for a member other than ${name} to stream from the remote primary`,
+    );
+  if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL on ${name} is stopping`);
   const { voters, outgoing, learners, learnersNext } = raft.config;
   const isInGroup = [...voters, ...outgoing, ...learners, ...learnersNext].includes(id);
   if (isInGroup || raft.isConfigPending) {

@@ -41,7 +41,7 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     if (switchover?.operationId !== operationId)
       return finish(operationId, "failed", message, "operation-overdue");
     // Once its epoch is ending, it is a failover like any other, and `status` shows the way out.
-    const reason = reign?.fence == null ? message : `${message} It goes on as a failover`;
+    const reason = reign?.fence == null ? message : `${message} The switchover continues as a failover`;
     return propose({ kind: "abort-switchover", operationId, reason }, "operation-overdue");
   }
   return null;
@@ -90,13 +90,13 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
     case "reinitialize":
       return mayWork || (!isLong && isSourceAtWork(view))
         ? null
-        : `${name} does not stream from a new copy yet, and goes on trying. ${memberSays(view, memberId)}`;
+        : `${name} is not streaming from a new clone yet, and keeps trying. ${memberSays(view, memberId)}`;
     case "start":
-      return mayWork ? null : `${name} does not stream yet, and goes on trying. ${obstacle()}`;
+      return mayWork ? null : `${name} is not streaming yet, and keeps trying. ${obstacle()}`;
     case "stop":
-      return `PostgreSQL on ${name} is not stopped, and is to run on. ${obstacle()}`;
+      return `PostgreSQL on ${name} was not stopped, and keeps running. ${obstacle()}`;
     case "remove":
-      return `${name} is not removed yet; its removal goes on as soon as it can. ${obstacle()}`;
+      return `${name} is not removed yet; the removal continues as soon as possible. ${obstacle()}`;
     // A restart has limits of its own, a recovery never runs, and the replacement of the CA can be cancelled.
     case "restart":
     case "recover":
@@ -115,20 +115,20 @@ function whyHostWorkOverdue(
 ): string | null {
   const name = memberName(view.state, memberId);
   if (silentMs(view, memberId) >= STILL_MS_MAX)
-    return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show what there is`;
+    return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show the result`;
   // The longer a backup takes, the rarer are its lines (`follow-host-operation.ts`).
   const toldMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
   const isStuck = kind === "backup" && phase !== "checking" && passedMs >= Math.max(WORK_MS_MAX, toldMs / 2);
   return isStuck
-    ? `the backup on ${name} stands still (${phase}), so the result is not known. Check its storage and its PostgreSQL; 'guacamole backup list' shows whether it has become complete`
+    ? `the backup on ${name} is making no progress (${phase}), so the result is not known. Check its storage and its PostgreSQL; 'guacamole backup list' shows whether the backup has completed`
     : null;
 }
 
 function whyNoHandOver(view: ClusterView, { id, memberId }: Operation, obstacle: string): string {
   const { reign, switchover } = view.state;
   if (switchover?.operationId !== id)
-    return `${memberName(view.state, memberId)} is appointed primary, but does not accept writes. ${obstacle}`;
-  if (reign === null || reign.fence !== null) return `no successor is appointed. ${obstacle}`;
+    return `${memberName(view.state, memberId)} was chosen for promotion, but does not accept writes. ${obstacle}`;
+  if (reign === null || reign.fence !== null) return `no standby has been chosen for promotion. ${obstacle}`;
   return `the primary has not shut down. ${memberSays(view, reign.primaryId)}`;
 }
 
@@ -138,7 +138,7 @@ function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null
   if (state.systemIdentifier !== null) {
     const waiting = dataMembers(state).filter(({ data }) => data !== "ready");
     const said = (waiting.length === 0 ? dataMembers(state) : waiting).map(({ id }) => memberSays(view, id));
-    return `PostgreSQL was created, but not every standby streams; they go on trying. ${said.join(" ")}`;
+    return `PostgreSQL was created, but not every standby is streaming yet; they keep trying. ${said.join(" ")}`;
   }
   const status = statusIfHeard(view, memberId);
   const isUntouched =
@@ -173,7 +173,7 @@ export function memberSays(view: ClusterView, id: MemberId): string {
   const status = statusIfHeard(view, id);
   const name = memberName(view.state, id);
   if (status === undefined) return `${name} does not answer.`;
-  return `${name} says: ${withDetail(REASONS[status.reason as Reason] ?? status.reason, status.detail)}`;
+  return `${name} reports: ${withDetail(REASONS[status.reason as Reason] ?? status.reason, status.detail)}`;
 }
 
 function withDetail(sentence: string, detail: string | null): string {

@@ -208,7 +208,7 @@ function decideStep(
     return end(
       restart,
       "failed",
-      `${name} does not come back: ${tooLong}. Members that were restarted before it stay so. Repair it (see 'guacamole status' and its PostgreSQL's log), then restart the others`,
+      `${name} did not come back after its restart: ${tooLong}. The members before it were restarted. Repair it (see 'guacamole status' and its PostgreSQL log), then restart the remaining members`,
     );
   return otherwise.reason === "steady" || otherwise.reason === "quorum-lost"
     ? hold("restart-under-way", `${name} ${missing}`)
@@ -294,7 +294,7 @@ export function giveUpInPlace(
   return end(
     restart,
     "failed",
-    `${name} does not come back in place: its PostgreSQL is ${status?.postgres.kind ?? "not reachable"}${said}. A failover follows; afterwards, restart the other members`,
+    `${name} did not come back after its restart in place: its PostgreSQL is ${status?.postgres.kind ?? "not reachable"}${said}. A failover follows; afterwards, restart the other members`,
   );
 }
 
@@ -322,7 +322,9 @@ export function whyNotNow(
 
 /** In a cluster that follows no commit waits for a member, so a source that is away holds nothing up. */
 function whyTakingOver({ state: { link } }: ClusterView, { fence }: Reign): string | null {
-  return fence !== null || (link != null && openOffer(link) !== null) ? "this site is taking over" : null;
+  return fence !== null || (link != null && openOffer(link) !== null)
+    ? "this site is becoming the primary site"
+    : null;
 }
 
 function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string | null {
@@ -335,7 +337,7 @@ function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string 
   if (primary?.postgres.kind !== "primary" || !isWritable(state, reign.primaryId, primary.postgres))
     return "the primary does not accept writes";
   if (primary.limits === undefined)
-    return `${memberName(state, reign.primaryId)} has not reported its limits yet`;
+    return `${memberName(state, reign.primaryId)} has not reported its parameters yet`;
   return null;
 }
 
@@ -347,22 +349,22 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   if (state.following != null)
     return (
       whyNotFollowing(view, state.following, member) ??
-      (status.limits === undefined ? "has not reported its limits yet" : null)
+      (status.limits === undefined ? "has not reported its parameters yet" : null)
     );
   if (member.id === reign.primaryId) {
     const { postgres } = status;
     const serves = postgres.kind === "primary" && isWritable(state, member.id, postgres);
     if (!serves) return "does not accept writes yet";
-    return status.limits === undefined ? "has not reported its limits yet" : null;
+    return status.limits === undefined ? "has not reported its parameters yet" : null;
   }
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const standby = heardStandby(view, member.id);
-  if (standby === null) return "does not run as a standby";
+  if (standby === null) return "is not running as a standby";
   if (primary?.kind !== "primary") return "has no primary to follow";
   if (delayOf(state.spec, member.name) !== null)
     return isReceivingWal(view, reign, primary, member) ? null : "does not follow the new primary yet";
   if (!isReceivingWal(view, reign, primary, member) || standby.walReceiver?.status !== "streaming")
-    return "does not stream";
+    return "is not streaming";
   if (status.promises.walEpoch !== reign.epoch || member.data !== "ready")
     return "does not follow the new primary yet";
   const connection = primary.standbys.find(({ name }) => name === standbyNameOf(state, member.id));
@@ -374,7 +376,7 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   if (primary.writtenLsn - replayedLsn > CAUGHT_UP_BYTES) return "has not replayed all its WAL";
   const isAwaited = reign.cohort.isLeased !== true && whyOutside(state, reign.primaryId, member) === null;
   if (isAwaited && !reign.cohort.standbyIds.includes(member.id)) return "is not a synchronous standby yet";
-  return status.limits === undefined ? "has not reported its limits yet" : null;
+  return status.limits === undefined ? "has not reported its parameters yet" : null;
 }
 
 // ---- a sick member ----------------------------------------------------------------------------------------------------
@@ -616,7 +618,7 @@ function begin(
   const holder = holderOf(view.state, wantedStep(restart, memberId));
   if (holder !== null) return tellWaiting(view, restart, holderRuns(holder));
   if (instance === undefined)
-    return tellWaiting(view, restart, `${memberName(view.state, memberId)} runs nothing`);
+    return tellWaiting(view, restart, `${memberName(view.state, memberId)} has no running PostgreSQL`);
   return propose(
     { kind: "begin-restart-step", operationId, memberId, instance, method, epoch },
     "restart-member",
@@ -655,6 +657,6 @@ function conclude(view: ClusterView, reign: Reign, restart: PlannedRestart): Clu
   return end(
     restart,
     "failed",
-    `the restarts are done, but these values are not in force: ${waiting.join("; ")}. ${why}. See 'guacamole config diff'`,
+    `the restarts are done, but these values are not in effect: ${waiting.join("; ")}. ${why}. See 'guacamole config diff'`,
   );
 }

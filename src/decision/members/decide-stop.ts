@@ -108,7 +108,7 @@ function decideStarting(
         (id === reign.primaryId
           ? isWritable(view.state, id, primary)
           : isReceivingWal(view, reign, primary, member));
-  return isBack ? end(operation, "succeeded", `${name} runs`) : null;
+  return isBack ? end(operation, "succeeded", `PostgreSQL on ${name} is running`) : null;
 }
 
 function end({ id }: Operation, status: "succeeded" | "failed", message: string): ClusterDecision {

@@ -164,6 +164,6 @@ function whyMissed(
   }
   if (waited?.startMs === startMs) return waited.why;
   return sinceMs + SPREAD_MS <= startMs
-    ? "no Raft leader could act in it: the members had no majority, or the leader's clock jumped"
+    ? "there was no working Raft leader during the window: the members had no majority, or the Raft leader's clock jumped"
     : null;
 }

@@ -91,7 +91,7 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
   const isPaused = (view.state.pauses ?? []).length > 0;
   if (wasStopped && (isPaused || hasSuccessor(view, reign))) return null;
   const objection = allow(view, reign, status, postgres.checkpointLsn);
-  return typeof objection === "string" ? `it had ended cleanly, but ${objection}` : objection;
+  return typeof objection === "string" ? `the primary had shut down cleanly, but ${objection}` : objection;
 }
 
 /** @returns a clause on why not. */
@@ -103,17 +103,17 @@ function allow(
 ): ClusterDecision | string {
   const { resume, epoch } = reign;
   if (status.mayStartAlone === true && (reign.pendingCohort ?? reign.cohort).k > 0)
-    return "its version of PostgreSQL may acknowledge commits alone just after a start";
+    return "its version of PostgreSQL may acknowledge commits without a synchronous standby just after a start";
   // After a crash that looks like a clean end beyond all standbys. They would be cloned, and lose the commits that only they have.
   if (status.reach?.isReset === true && standbysOf(view, reign).length > 0)
     return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
   if (resume !== undefined && (fromLsn < resume.fromLsn || (fromLsn === resume.fromLsn && resume.isUsed)))
-    return "it has run again since that end";
+    return "it has run again since that shutdown";
   const endLsn = Math.max(fromLsn, status.reach?.wholeLsn ?? fromLsn) as Lsn;
   const further = dataMembers(view.state).find(
     ({ id }) => id !== reign.primaryId && isBeyond(view.observations.get(id)?.status, status, reign, endLsn),
   );
-  if (further !== undefined) return `${further.name} has WAL beyond that end at ${formatLsn(endLsn)}`;
+  if (further !== undefined) return `${further.name} has WAL beyond that shutdown at ${formatLsn(endLsn)}`;
   // An earlier process may have started it unseen. Then only the standbys can tell, all of them.
   const isRepeated = fromLsn === resume?.fromLsn;
   const unknown = standbysOf(view, reign).filter(({ id }) => {

@@ -42,6 +42,6 @@ export function unlessSpent(plan: Plan, tried: TriedRemedy | null | undefined): 
   const minutes = Math.ceil((pauseMs - tried.agoMs) / 60_000);
   return wait(
     "remedy-failed",
-    `${tried.name} has not helped ${tried.count} times; the next try is in ${minutes} min`,
+    `${tried.name} was tried ${tried.count} times without success; the next attempt is in ${minutes} min`,
   );
 }

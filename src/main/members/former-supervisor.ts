@@ -45,7 +45,7 @@ function changeOf(config: MemberConfig): (Omit<Noted, "of"> & { readonly setBack
 export function whyServerIsLost(config: MemberConfig): string | null {
   const change = changeOf(config);
   if (change === null || findServer(change.dataDir) === null) return null;
-  return `${change.setBack} stays, because the member would lose its running PostgreSQL: to make the change, run 'guacamole maintenance on ${config.name}', and restart guacamole`;
+  return `${change.setBack} stays in effect, because PostgreSQL is still running with it: to make the change, run 'guacamole maintenance on ${config.name}', and restart guacamole`;
 }
 
 /** The configuration with which the member keeps its running server. A refusal to start would stop a primary under a lease. */
@@ -73,7 +73,10 @@ export async function leaveFormerSupervisor({ config, clock, log }: MemberProces
     const paths = statePaths(dataDir);
     const holder = findLockHolder(paths);
     if (holder?.isOfMember !== true || findServer(dataDir) !== null) continue;
-    log.info("supervisor.ending", { pid: holder.pid, why: "the host's file names another" });
+    log.info("supervisor.ending", {
+      pid: holder.pid,
+      why: "guacamole.toml names another data directory or socket",
+    });
     signalProcess(holder, "SIGTERM");
     const untilMs = clock.nowMs() + END_MS_MAX;
     while (isSameProcess(holder.pid, holder.startTicks)) {

@@ -30,7 +30,7 @@ export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | n
   if (size === 0 && members.length === 1)
     reader.fail(
       "cluster.size",
-      "is needed where 'cluster.members' has one name: how many members it stands for",
+      "is needed where 'cluster.members' has one name: the number of members behind that name",
     );
   const secret = reader.text("cluster.secret") ?? "";
   if (secret.length < SECRET_LENGTH_MIN)

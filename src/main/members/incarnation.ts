@@ -46,5 +46,5 @@ function lastIncarnation(path: string): Pick<Incarnation, "number" | "problem"> 
   const text = readFileSync(path, "utf8").trim();
   const number = Number(text);
   if (text !== "" && Number.isSafeInteger(number)) return { number, problem: null };
-  return { number: 0, problem: `${path} held '${text.slice(0, 40)}', which is no number` };
+  return { number: 0, problem: `${path} held '${text.slice(0, 40)}', which is not a number` };
 }

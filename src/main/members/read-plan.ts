@@ -34,7 +34,9 @@ export async function readPlan(
   if (path !== undefined) {
     const text = readTextFile(path, SPEC_BYTES_MAX);
     if (!text.ok)
-      return err(`${text.error}. Put the file of [cluster] spec-file there, readable by guacamole's user`);
+      return err(
+        `${text.error}. Create the file that [cluster] spec-file names, and make it readable for guacamole's user`,
+      );
     return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
   }
   if (kubernetes?.wantedSecret == null) return ok(null);

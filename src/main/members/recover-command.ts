@@ -85,7 +85,7 @@ function commitsOf(
   const isDelayed = member !== undefined && delayOf(state.spec, member.name) !== null;
   const wal =
     data === null
-      ? err("PostgreSQL's data was not found: name the member's file with --config")
+      ? err("PostgreSQL's data was not found: name the member's guacamole.toml with --config")
       : walOfSurvivor(data, state);
   return {
     ...(isDelayed ? { lacks: "delayed" } : {}),
@@ -100,7 +100,7 @@ function identifierOn(state: ClusterState, id: MemberId): string | null {
 
 export function whyUnreadable(database: string, flaws: readonly string[]): string {
   return flaws.length === 0
-    ? `${database} belongs to no member: name the data directory of one that has taken part`
+    ? `${database} belongs to no member: name the data-dir of a member that has joined a cluster`
     : `${database} cannot be read: ${flaws.join("; ")}`;
 }
 
@@ -148,7 +148,7 @@ export async function restore(
     const member = memberByName(backedUp, request.memberName);
     if (member === undefined) {
       const names = backedUp.members.map(({ name }) => name).join(", ");
-      return err(`the backup knows no member '${request.memberName}': its members are ${names}`);
+      return err(`the backup has no member '${request.memberName}': its members are ${names}`);
     }
     const clusterId = newId() as ClusterId;
     const tried = recoveryOf(backedUp, request, member.id, clusterId);

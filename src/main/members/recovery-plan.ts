@@ -40,7 +40,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
       ...(after.link?.other == null
         ? []
         : [
-            `the link to the site ${after.link.other.name}. If that site has taken over since this state, this one gives way when it hears of that`,
+            `the link to the site ${after.link.other.name}. If that site has taken over since this state, this site is demoted as soon as it finds out`,
           ]),
     ],
     dropped: [
@@ -54,17 +54,17 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
           ]),
       ...(wayBack?.memberId === memberId
         ? [
-            `the way back to PostgreSQL ${wayBack.from}, and every commit since the upgrade: ${name} has kept the data of that moment, and changes to PostgreSQL ${wayBack.to} with it`,
+            `the rollback to PostgreSQL ${wayBack.from}, and every commit since the upgrade: ${name} still has the data from before the upgrade, and upgrades that data to PostgreSQL ${wayBack.to}`,
           ]
         : []),
       ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
       ...(before.featureLevel === after.featureLevel
         ? []
-        : ["the way back to an earlier release: hosts that join need this one"]),
+        : ["the option to downgrade guacamole: hosts that join need this release"]),
     ],
     elsewhere: lost.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stop = `${each}: if it boots with its old data, it stops once it is in reach; a release before 0.5.0 does not. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
+      const stop = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before 0.5.0. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
       return isPrimary
         ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stop]
         : [stop];
@@ -78,19 +78,19 @@ function postgresOf(
   name: string,
 ): string {
   if (following?.ending === null)
-    return `PostgreSQL of ${name}, as a standby of the source. 'guacamole site promote' makes it primary`;
+    return `PostgreSQL on ${name}, as a standby of the remote primary. 'guacamole site promote' makes it primary`;
   if (following != null)
-    return `PostgreSQL of ${name} as primary, if it has the WAL that the running promotion needs`;
+    return `PostgreSQL on ${name} as primary, if it has the WAL that the running promotion needs`;
   if (link?.own.offer != null)
-    return `PostgreSQL of ${name}, as a standby until the other site has answered the handover. 'guacamole site promote' goes on without that`;
+    return `PostgreSQL on ${name}, as a standby until the other site has answered the site switchover. 'guacamole site promote' promotes it without that answer`;
   if (reign === null) return "PostgreSQL has no primary yet";
   if (data?.problem != null)
     return `no usable PostgreSQL on ${name}, so there will be no primary: ${data.problem}`;
   const standby = (why: string) =>
-    `PostgreSQL of ${name}, as a standby, because ${why}. --make-primary promotes it; commits that it has not received are lost`;
+    `PostgreSQL on ${name}, as a standby, because ${why}. --make-primary promotes it; commits that it has not received are lost`;
   if (reign.isAbandoned) return standby("another member was primary or a failover was running");
   const { knownEpoch } = reign;
-  const primary = `PostgreSQL of ${name} as primary`;
+  const primary = `PostgreSQL on ${name} as primary`;
   const how =
     "If it runs as primary, it is not restarted. Commits wait for no standby; those that it has not received are lost";
   if (data === null) {
@@ -98,6 +98,6 @@ function postgresOf(
     return `${primary}, if its data is complete${unless} (not checked: that needs --config with the member's valid file). ${how}`;
   }
   return knownEpoch !== undefined && data.promises.walEpoch > knownEpoch
-    ? standby("the primary has changed since this state (unless it runs as primary now: then it goes on)")
+    ? standby("the primary has changed since this state (if it is running as primary now, it stays primary)")
     : `${primary}. ${how}`;
 }

@@ -8,9 +8,9 @@ import { parseHostPort } from "../config/host-port.ts";
 /** Answers `REPORT_METHOD`. A member can report only itself. @throws {Error} if it was not possible. */
 export async function reportFor(self: Proposer, from: MemberId, payload: unknown): Promise<null> {
   const addresses = parseAddresses(payload);
-  if (addresses === null) throw new Error("a report without addresses");
+  if (addresses === null) throw new Error("the report contains no addresses");
   const { raft, state } = self.consensus;
-  if (raft.leaderId === null) throw new Error("this member has no leader either");
+  if (raft.leaderId === null) throw new Error("this member has no Raft leader either");
   const member = memberById(state, from);
   // The leader may be unable to connect all the same, and is not told again each second.
   if (member !== undefined && hasAddresses(member, addresses)) return null;

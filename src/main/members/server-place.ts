@@ -58,7 +58,7 @@ export class ServerPlaces {
     this.next = found !== null && why !== null ? found.place : placeInFile(postgres);
     if (why !== null)
       this.notInForce = [
-        `PostgreSQL stays where it listens, because ${why}: mend that, and restart guacamole`,
+        `PostgreSQL keeps its current address and socket, because ${why}: correct that, and restart guacamole`,
       ];
     this.#present = found?.place ?? (mayBeHidden ? null : this.next);
   }

@@ -33,7 +33,7 @@ function placesOf({ configPath, supervisorSocket }: HostToEnd): Result<Places | 
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok)
     return err(
-      `The configuration is not valid: ${config.error.join("; ")}. --supervisor-socket does without it.`,
+      `The configuration is not valid: ${config.error.join("; ")}. With --supervisor-socket, no configuration is needed.`,
     );
   const { postgres, supervisorSocket: socketPath } = config.value;
   return ok(postgres === null ? null : { socketPath, dataDirectory: postgres.dataDir });
@@ -99,19 +99,22 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
       const rest = isFinal ? "" : ` ${WAY_BACK}`;
       return ending.problem === undefined
         ? { kind: "done", text: `PostgreSQL is stopped.${rest}` }
-        : { kind: "failed", text: `PostgreSQL has not ended cleanly: ${ending.problem}.${rest}` };
+        : { kind: "failed", text: `PostgreSQL did not shut down cleanly: ${ending.problem}.${rest}` };
     }
     if (answer.ok && !answer.value.ok && answer.value.code === "unsupported") return { kind: "older" };
     const isAbsent = !answer.ok && answer.error.isAbsent;
     if (clock.nowMs() - answeredAtMs < (isAbsent ? ABSENT_MS : MUTE_MS)) continue;
     const why = answer.ok ? (answer.value.ok ? "" : answer.value.message) : answer.error.why;
     if (dataDirectory !== null) {
-      tell(`Going on without the supervisor: ${why}.`);
+      tell(`Continuing without the supervisor: ${why}.`);
       return stopAlone(dataDirectory);
     }
     if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
   }
-  return { kind: "unknown", text: "The shutdown goes on. 'guacamole shutdown --cancel' takes it back." };
+  return {
+    kind: "unknown",
+    text: "The shutdown continues in the background. 'guacamole shutdown --cancel' cancels it.",
+  };
 }
 
 /** The supervisor has files open beside the data, and systemd unmounts when this command has ended. A member that hangs keeps it. */
@@ -130,10 +133,14 @@ async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
   const [server, place] = [findServer(dataDirectory), directoryId(dataDirectory)];
   const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
   const postmaster = own();
-  if (postmaster === null) return { kind: "done", text: "No PostgreSQL of guacamole's is seen to run here." };
+  if (postmaster === null)
+    return { kind: "done", text: "No running PostgreSQL that guacamole manages was found on this host." };
   signalOwn(postmaster, "SIGINT");
   while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)
-    ? { kind: "done", text: "PostgreSQL is stopped. The next supervisor starts it again." }
-    : { kind: "failed", text: "PostgreSQL has not ended cleanly." };
+    ? {
+        kind: "done",
+        text: "PostgreSQL is stopped. It starts again when guacamole's supervisor is next started.",
+      }
+    : { kind: "failed", text: "PostgreSQL did not shut down cleanly." };
 }

@@ -53,7 +53,7 @@ export class SupervisorRelease {
   /** As in `MemberStatus`. */
   get notInForce(): readonly string[] {
     if (this.#lacks === "" || this.#whyKept === null) return [];
-    return [`its supervisor has other values of ${this.#lacks}: ${this.#whyKept}`];
+    return [`its supervisor still runs with other values for ${this.#lacks}: ${this.#whyKept}`];
   }
 
   /** Resolves when no replacement is in progress. Before that, no supervisor may be started only because none answers. */

@@ -75,7 +75,7 @@ function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string
   if (majorOfData(dataDirectory) === null)
     return `${dataDirectory} has no PostgreSQL data that this user can read (is its volume mounted?)`;
   if (!existsSync(join(dataDirectory, "pg_wal")))
-    return `${dataDirectory}/pg_wal leads nowhere (is its volume mounted?)`;
+    return `${dataDirectory}/pg_wal is missing or a broken link (is its volume mounted?)`;
   if (isHalfRewound(paths)) return `a rewind of ${dataDirectory} did not finish, so its data is inconsistent`;
   if (identifierOf(dataDirectory) !== systemIdentifier)
     return `${dataDirectory} does not have the system identifier of this cluster's data`;

@@ -154,7 +154,7 @@ describe("a member that is started again", () => {
   const lost = { m1: { postgres: primary(1, ["m2"]) }, m3: { postgres: standby({ walReceiver: null }) } };
 
   test("is done when it streams", () => {
-    expect(say({ operations })).toBe("succeeded: m3 runs");
+    expect(say({ operations })).toBe("succeeded: PostgreSQL on m3 is running");
     expect(say({ operations, seen: lost, cohort: ["m2"] })).toBe("hold: steady");
   });
 
