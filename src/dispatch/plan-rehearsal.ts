@@ -49,8 +49,8 @@ export async function planRehearsal(
   const hosts = request.member === undefined ? rehearsalHosts(snapshot) : [request.member];
   if (hosts.length === 0)
     return none(
-      "No standby is running whose host could run the restore test.",
-      "Choose a host with --member, which may be the primary's.",
+      "No standby is available for the restore test.",
+      "Name any host with --member.",
     );
   const listings = await listBackups(ports, hosts);
   const listed = checkListed(listings);
@@ -99,7 +99,7 @@ async function begin(
       ? answer
       : none(
           `${member.name} cannot run the restore test: ${answer.error}.`,
-          "Choose another host with --member.",
+          "Try another --member.",
         );
   };
   const running = await ask({ kind: "describe-rehearsal" });

@@ -20,7 +20,7 @@ export function decideLink(
   const { name, link, following } = state;
   if (name !== to) return refused(`it belongs to the cluster ${name}: correct 'follow.hosts'`);
   if (state.isDrill === true)
-    return refused("it belongs to a disaster recovery drill, which cannot have a standby cluster");
+    return refused("it belongs to a drill, which cannot be linked to a site");
   const anew = `run 'guacamole site unlink' there, and afterwards ${NEW_SECRET}`;
   if (following != null)
     return refused(

@@ -170,9 +170,7 @@ export class FirstStart {
       ([why, all]) => `${all.map(({ address }) => address).join(", ")}: ${why}`,
     );
     const kind = isRefused && !isLater ? "ask" : "wait";
-    return err({
-      kind,
-      why: `it will be a standby cluster of the site ${site}, and waits for a link (${said.join("; ")})`,
+    return err({ kind, why: `this standby cluster waits for a link to the site ${site} (${said.join("; ")})`,
     });
   }
 }

@@ -86,7 +86,7 @@ export function parseAnswer(text: string): Result<Answer, string> {
   if (kind === "refused" && isText(why)) return ok({ kind, why });
   const presence = kind === "presence" ? parsePresence(said?.["presence"]) : null;
   return presence === null
-    ? err("its answer comes from an incompatible release")
+    ? err("its release is incompatible")
     : ok({ kind: "presence", presence });
 }
 

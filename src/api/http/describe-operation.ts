@@ -43,12 +43,8 @@ function describeErasure({ removed, featureLevel }: ClusterState, { kind, member
 function describeOwnRemoval({ selfId, ownRemoval, nowWallMs }: ClusterSnapshot, operation: Operation) {
   const { kind, memberId, status } = operation;
   if (ownRemoval == null || kind !== "remove" || memberId !== selfId || status === "failed") return {};
-  return {
-    ...ownRemoval,
-    status: "succeeded",
-    phase: "succeeded",
-    finishedAt: toInstant(nowWallMs),
-  } as const;
+  const finishedAt = toInstant(nowWallMs);
+  return { ...ownRemoval, status: "succeeded", phase: "succeeded", finishedAt } as const;
 }
 
 /** The name of the token with this id, if it has one. */

@@ -9,15 +9,15 @@ const CHOOSE =
 
 const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: string]>> = {
   "not-told": [
-    "It is not told to stop, because this cluster was created from a backup and may be a disaster recovery drill",
+    "It is not told to stop, because this cluster came from a backup and may be a drill",
     CHOOSE,
   ],
   "survivor-takes-part": [
-    "It does not stop, because the member that this cluster was recovered from is active in the old cluster again",
+    "It does not stop, because the recovered member is active in the old cluster again",
     CHOOSE,
   ],
   "survivor-is-no-member": [
-    "It does not stop, because the member that this cluster was recovered from does not belong to the old cluster",
+    "It does not stop, because the recovered member is not in that cluster",
     CHOOSE,
   ],
   "lived-on": ["It does not stop, because the old cluster has kept running after the recovery", CHOOSE],

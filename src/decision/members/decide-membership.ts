@@ -75,7 +75,7 @@ function decideRemoval(
       view,
       member,
       "head",
-      `waiting for a member other than ${name} to stream from the remote primary`,
+      `waiting for another member to replace ${name} as standby leader`,
     );
   if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL on ${name} is stopping`);
   const { voters, outgoing, learners, learnersNext } = raft.config;

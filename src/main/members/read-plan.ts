@@ -35,7 +35,7 @@ export async function readPlan(
     const text = readTextFile(path, SPEC_BYTES_MAX);
     if (!text.ok)
       return err(
-        `${text.error}. Create the file that [cluster] spec-file names, and make it readable for guacamole's user`,
+        `${text.error}. [cluster] spec-file must name a file that guacamole's user can read`,
       );
     return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
   }

@@ -111,9 +111,8 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
     }
     if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
   }
-  return {
-    kind: "unknown",
-    text: "The shutdown continues in the background. 'guacamole shutdown --cancel' cancels it.",
+  return { kind: "unknown",
+    text: "The shutdown continues. 'guacamole shutdown --cancel' cancels it.",
   };
 }
 
@@ -134,13 +133,12 @@ async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
   const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
   const postmaster = own();
   if (postmaster === null)
-    return { kind: "done", text: "No running PostgreSQL that guacamole manages was found on this host." };
+    return { kind: "done", text: "No running PostgreSQL was found in the data-dir." };
   signalOwn(postmaster, "SIGINT");
   while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)
-    ? {
-        kind: "done",
-        text: "PostgreSQL is stopped. It starts again when guacamole's supervisor is next started.",
+    ? { kind: "done",
+        text: "PostgreSQL is stopped. It starts again with guacamole's supervisor.",
       }
     : { kind: "failed", text: "PostgreSQL did not shut down cleanly." };
 }

@@ -1,8 +1,12 @@
 import { expect, test } from "bun:test";
+import { WalTimes } from "../../../../src/cluster/monitoring/wal-times.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import type { StandbyConnection, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { lagOf } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, clusterView, id, lsn, primary, standby } from "../../../support/situation.ts";
+
+const walTimes = new WalTimes();
+walTimes.note(lsn(1_000), clusterView(clusterState(), {}).nowMs - 5_000);
 
 /** The standby was at 100 when it looked, and the primary at 1,000, half a second ago. */
 function lag(ageMs: number, told: Partial<StandbyConnection> = {}, own: Partial<StandbyStatus> = {}) {
@@ -18,22 +22,27 @@ function lag(ageMs: number, told: Partial<StandbyConnection> = {}, own: Partial<
     m1: { postgres: primary(1, ["m2"], { writtenLsn: lsn(1_000), standbys: [sender] }), silentMs: 500 },
     m2: { postgres: standby(own), silentMs: ageMs },
   });
-  const snapshot = { ...view, selfStatus: null, raft: {} as RaftStatus, appliedIndex: 1 };
+  const snapshot = { ...view, selfStatus: null, raft: {} as RaftStatus, appliedIndex: 1, walTimes };
   return lagOf(snapshot, view.observations.get(id("m2"))?.status ?? null);
 }
 
 const BY_ITS_OWN_LOOK = { receivedBytes: 900, replayedBytes: 900 };
 
 test("WAL that was written between a standby's look and the primary's is no lag", () => {
-  expect(lag(1_200)).toEqual({ receivedBytes: 10, replayedBytes: 100 });
+  expect(lag(1_200)).toMatchObject({ receivedBytes: 10, replayedBytes: 100 });
 });
 
 test("a standby's later look counts: it may have started again, and replay earlier WAL", () => {
-  expect(lag(100)).toEqual(BY_ITS_OWN_LOOK);
+  expect(lag(100)).toMatchObject(BY_ITS_OWN_LOOK);
 });
 
 test("the primary's word counts only for a stream that is surely this standby's", () => {
-  expect(lag(1_200, { name: "m3" })).toEqual(BY_ITS_OWN_LOOK);
-  expect(lag(1_200, { rivals: ["10.0.0.9 replicator"] })).toEqual(BY_ITS_OWN_LOOK);
-  expect(lag(1_200, {}, { walReceiver: null })).toEqual(BY_ITS_OWN_LOOK);
+  expect(lag(1_200, { name: "m3" })).toMatchObject(BY_ITS_OWN_LOOK);
+  expect(lag(1_200, { rivals: ["10.0.0.9 replicator"] })).toMatchObject(BY_ITS_OWN_LOOK);
+  expect(lag(1_200, {}, { walReceiver: null })).toMatchObject(BY_ITS_OWN_LOOK);
+});
+
+test("the lag in time ends at the standby's last report, and is 0 for one that has replayed everything", () => {
+  expect(lag(1_200)?.replayedMs).toBe(3_800);
+  expect(lag(1_200, { replayedLsn: lsn(1_000) })?.replayedMs).toBe(0);
 });
