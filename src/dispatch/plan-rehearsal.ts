@@ -48,10 +48,7 @@ export async function planRehearsal(
     return none("A restore test needs a restore point, but no primary is known to be running.");
   const hosts = request.member === undefined ? rehearsalHosts(snapshot) : [request.member];
   if (hosts.length === 0)
-    return none(
-      "No standby is available for the restore test.",
-      "Name any host with --member.",
-    );
+    return none("No standby is available for the restore test.", "Name any host with --member.");
   const listings = await listBackups(ports, hosts);
   const listed = checkListed(listings);
   if (!listed.ok) return listed;
@@ -97,10 +94,7 @@ async function begin(
     const answer = await ports.ask(member.id, REHEARSAL, question);
     return answer.ok
       ? answer
-      : none(
-          `${member.name} cannot run the restore test: ${answer.error}.`,
-          "Try another --member.",
-        );
+      : none(`${member.name} cannot run the restore test: ${answer.error}.`, "Try another --member.");
   };
   const running = await ask({ kind: "describe-rehearsal" });
   if (!running.ok) return running;

@@ -19,8 +19,7 @@ export function decideLink(
   const refused = (why: string) => ({ kind: "refused", why }) as const;
   const { name, link, following } = state;
   if (name !== to) return refused(`it belongs to the cluster ${name}: correct 'follow.hosts'`);
-  if (state.isDrill === true)
-    return refused("it belongs to a drill, which cannot be linked to a site");
+  if (state.isDrill === true) return refused("it belongs to a drill, which cannot be linked to a site");
   const anew = `run 'guacamole site unlink' there, and afterwards ${NEW_SECRET}`;
   if (following != null)
     return refused(

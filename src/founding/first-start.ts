@@ -170,7 +170,9 @@ export class FirstStart {
       ([why, all]) => `${all.map(({ address }) => address).join(", ")}: ${why}`,
     );
     const kind = isRefused && !isLater ? "ask" : "wait";
-    return err({ kind, why: `this standby cluster waits for a link to the site ${site} (${said.join("; ")})`,
+    return err({
+      kind,
+      why: `this standby cluster waits for a link to the site ${site} (${said.join("; ")})`,
     });
   }
 }

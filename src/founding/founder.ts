@@ -249,8 +249,7 @@ export class Founder {
   }
 
   async #answer(question: Question): Promise<Answer> {
-    if (question.kind === "link")
-      return { kind: "refused", why: "[cluster] secret cannot link a site" };
+    if (question.kind === "link") return { kind: "refused", why: "[cluster] secret cannot link a site" };
     return question.kind === "presence"
       ? { kind: "presence", presence: await this.#presence() }
       : this.#letIn(question);
@@ -283,8 +282,7 @@ export class Founder {
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };
     if (member.consensus.raft.leaderId === null)
-      return { kind: "refused", why: `${this.#options.name} has no Raft leader: see 'guacamole status'`,
-      };
+      return { kind: "refused", why: `${this.#options.name} has no Raft leader: see 'guacamole status' there` };
     const replaces = decideAdmission(member.consensus.state, newcomer, there);
     if (!replaces.ok) return { kind: "refused", why: replaces.error };
     const made = await this.#options.asOwner("POST", "/v1/members", {

@@ -85,9 +85,7 @@ export function parseAnswer(text: string): Result<Answer, string> {
     return ok({ kind, why, clusterId });
   if (kind === "refused" && isText(why)) return ok({ kind, why });
   const presence = kind === "presence" ? parsePresence(said?.["presence"]) : null;
-  return presence === null
-    ? err("its release is incompatible")
-    : ok({ kind: "presence", presence });
+  return presence === null ? err("its release is incompatible") : ok({ kind: "presence", presence });
 }
 
 function parsePresence(value: unknown): Presence | null {

@@ -8,18 +8,12 @@ const CHOOSE =
   "If this cluster is the one to keep, 'guacamole recover confirm CLUSTER' stops the other. If it is a drill or a copy, keep applications and the archive away from it.";
 
 const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: string]>> = {
-  "not-told": [
-    "It is not told to stop, because this cluster came from a backup and may be a drill",
-    CHOOSE,
-  ],
+  "not-told": ["It is not told to stop, because this cluster came from a backup and may be a drill", CHOOSE],
   "survivor-takes-part": [
     "It does not stop, because the recovered member is active in the old cluster again",
     CHOOSE,
   ],
-  "survivor-is-no-member": [
-    "It does not stop, because the recovered member is not in that cluster",
-    CHOOSE,
-  ],
+  "survivor-is-no-member": ["It does not stop, because the recovered member is not in that cluster", CHOOSE],
   "lived-on": ["It does not stop, because the old cluster has kept running after the recovery", CHOOSE],
   agrees: ["It stops unless another member of its cluster objects", CHOOSE],
   "no-answer": [

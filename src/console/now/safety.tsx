@@ -20,7 +20,10 @@ export function Safety({ cluster, primary }: Props) {
   return (
     <dl class="tiles">
       {cluster.isWritable && <IfLost cluster={cluster} primary={primary} />}
-      <Tile label="Commits" value={cluster.isWritable ? short : cluster.isCutOff ? "Unknown" : "Not possible now"}>
+      <Tile
+        label="Commits"
+        value={cluster.isWritable ? short : cluster.isCutOff ? "Unknown" : "Not possible now"}
+      >
         {long}
       </Tile>
       <LastChange version={cluster.freshness.index} />

@@ -71,12 +71,7 @@ function decideRemoval(
     return tell(view, member, "cohort", `${name} is being removed from the synchronous standbys`);
   }
   if (view.state.following?.headId === id)
-    return tell(
-      view,
-      member,
-      "head",
-      `waiting for another member to replace ${name} as standby leader`,
-    );
+    return tell(view, member, "head", `waiting for another member to replace ${name} as standby leader`);
   if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL on ${name} is stopping`);
   const { voters, outgoing, learners, learnersNext } = raft.config;
   const isInGroup = [...voters, ...outgoing, ...learners, ...learnersNext].includes(id);

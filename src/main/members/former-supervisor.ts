@@ -73,9 +73,7 @@ export async function leaveFormerSupervisor({ config, clock, log }: MemberProces
     const paths = statePaths(dataDir);
     const holder = findLockHolder(paths);
     if (holder?.isOfMember !== true || findServer(dataDir) !== null) continue;
-    log.info("supervisor.ending", { pid: holder.pid,
-      why: "data-dir or socket has changed",
-    });
+    log.info("supervisor.ending", { pid: holder.pid, why: "data-dir or socket has changed" });
     signalProcess(holder, "SIGTERM");
     const untilMs = clock.nowMs() + END_MS_MAX;
     while (isSameProcess(holder.pid, holder.startTicks)) {

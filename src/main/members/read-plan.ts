@@ -34,9 +34,7 @@ export async function readPlan(
   if (path !== undefined) {
     const text = readTextFile(path, SPEC_BYTES_MAX);
     if (!text.ok)
-      return err(
-        `${text.error}. [cluster] spec-file must name a file that guacamole's user can read`,
-      );
+      return err(`${text.error}. [cluster] spec-file must name a file that guacamole's user can read`);
     return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
   }
   if (kubernetes?.wantedSecret == null) return ok(null);

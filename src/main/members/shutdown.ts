@@ -111,9 +111,7 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
     }
     if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
   }
-  return { kind: "unknown",
-    text: "The shutdown continues. 'guacamole shutdown --cancel' cancels it.",
-  };
+  return { kind: "unknown", text: "The shutdown continues. 'guacamole shutdown --cancel' cancels it." };
 }
 
 /** The supervisor has files open beside the data, and systemd unmounts when this command has ended. A member that hangs keeps it. */
@@ -132,13 +130,10 @@ async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
   const [server, place] = [findServer(dataDirectory), directoryId(dataDirectory)];
   const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
   const postmaster = own();
-  if (postmaster === null)
-    return { kind: "done", text: "No running PostgreSQL was found in the data-dir." };
+  if (postmaster === null) return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
   signalOwn(postmaster, "SIGINT");
   while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)
-    ? { kind: "done",
-        text: "PostgreSQL is stopped. It starts again with guacamole's supervisor.",
-      }
+    ? { kind: "done", text: "PostgreSQL is stopped. It starts again with guacamole's supervisor." }
     : { kind: "failed", text: "PostgreSQL did not shut down cleanly." };
 }
