@@ -282,7 +282,10 @@ export class Founder {
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };
     if (member.consensus.raft.leaderId === null)
-      return { kind: "refused", why: `${this.#options.name} has no Raft leader: see 'guacamole status' there` };
+      return {
+        kind: "refused",
+        why: `${this.#options.name} has no Raft leader: see 'guacamole status' there`,
+      };
     const replaces = decideAdmission(member.consensus.state, newcomer, there);
     if (!replaces.ok) return { kind: "refused", why: replaces.error };
     const made = await this.#options.asOwner("POST", "/v1/members", {

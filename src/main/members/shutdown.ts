@@ -130,7 +130,8 @@ async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
   const [server, place] = [findServer(dataDirectory), directoryId(dataDirectory)];
   const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
   const postmaster = own();
-  if (postmaster === null) return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
+  if (postmaster === null)
+    return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
   signalOwn(postmaster, "SIGINT");
   while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { WalTimes } from "../../../../src/cluster/monitoring/wal-times.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
+import { WalTimes } from "../../../../src/cluster/monitoring/wal-times.ts";
 import type { StandbyConnection, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { lagOf } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, clusterView, id, lsn, primary, standby } from "../../../support/situation.ts";
