@@ -70,7 +70,7 @@ function LastChange({ version }: { readonly version: number }) {
     >
       {last.kind === "switchover" ? "Switchover" : "Failover"} from {last.from}
       {last.to === null ? "" : ` to ${last.to}`}.{" "}
-      {isOver ? `Writes were unavailable for ${renderPause(last)}.` : "No commit has been seen since."}
+      {isOver ? `Downtime: ${renderPause(last)}.` : "Writes were not seen to resume."}
     </Tile>
   );
 }
