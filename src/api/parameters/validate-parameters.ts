@@ -148,34 +148,30 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
   );
 }
 
-/** @throws {ApiProblem} 422 that lists all of them, each unknown name with the similar one that a server has. */
+/** @throws {ApiProblem} 422 that lists all of them. */
 async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: readonly ParameterIssue[]) {
   const [first] = issues;
   if (first === undefined) return;
-  const hasUnknown = issues.some(({ code }) => code === "parameter-unknown");
-  const answers = hasUnknown ? [...(await askAll(ports, snapshot, null)).values()] : [];
-  const known = answers.flatMap((each) => (each.ok ? each.value.settings : []));
-  const errors = issues.map(({ name, message }) => ({
-    field: name,
-    message: message + similarTo(name, known),
-  }));
+  const unknown = issues.find(({ code }) => code === "parameter-unknown");
   throw new ApiProblem({
     status: 422,
     code: first.code,
-    detail: `${errors.map(({ message }) => message).join(" ")} Nothing was changed.`,
-    errors,
+    detail: `${issues.map(({ message }) => message).join(" ")} Nothing was changed.`,
+    errors: issues.map(({ name, message }) => ({ field: name, message })),
+    // The similar name stays out of the detail, by whose names the command line finds the line of a spec.
     hint:
-      first.code === "parameter-unknown"
-        ? "'guacamole config show --all' lists the parameters."
-        : `'guacamole config show ${first.name}' shows its active value and its type or range.`,
+      unknown === undefined
+        ? `'guacamole config show ${first.name}' shows its active value and its type or range.`
+        : hintOnUnknown(unknown.name, await askAll(ports, snapshot, null)),
   });
 }
 
 /** A library's parameter is compared only with that library's, because PostgreSQL may have one of the same name. */
-function similarTo(name: string, known: readonly { readonly name: string }[]): string {
+function hintOnUnknown(name: string, answers: Answers): string {
   const prefix = name.slice(0, name.indexOf(".") + 1);
+  const known = [...answers.values()].flatMap((each) => (each.ok ? each.value.settings : []));
   const names = known.map((each) => each.name.toLowerCase()).filter((each) => each.startsWith(prefix));
-  return didYouMean(name, names);
+  return `${didYouMean(name, names)} 'guacamole config show --all' lists the parameters.`.trimStart();
 }
 
 /** The trial start knows only of prepared transactions that a checkpoint has seen. @throws {ApiProblem} 422 */

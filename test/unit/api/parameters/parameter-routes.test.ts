@@ -192,10 +192,10 @@ describe("PATCH /v1/parameters", () => {
     const refuse = async (name: string) =>
       read<ProblemDocument>(await change(world(), { cluster: { [name]: "1MB" } }));
     const mistyped = await refuse("work_mme");
-    expect(mistyped.detail).toContain("'work_mem'");
+    expect(mistyped.hint).toContain("'work_mem'");
     expect(mistyped.hint).toContain("--all");
     expect(mistyped.hint).not.toContain("work_mme");
-    expect((await refuse("some_library.work_mem")).detail).not.toContain("'work_mem'");
+    expect((await refuse("some_library.work_mem")).hint).not.toContain("'work_mem'");
   });
 
   test("names the allowed values of each wrong one, and repeats none", async () => {
