@@ -9,7 +9,7 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 const RECENT_MS = 24 * 3_600_000;
 
 /** Switchovers, restores and major upgrades have records too, but they surprise nobody. */
-const isFailover = ({ kind, reason }: FailoverRecord) =>
+export const isFailover = ({ kind, reason }: FailoverRecord) =>
   kind === "automatic" || reason === "operator" || reason === "loss-accepted";
 
 export function describeRecentFailover(

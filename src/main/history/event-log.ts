@@ -8,6 +8,7 @@ import { renderLost, renderPause } from "../../api/failover/failover-steps.ts";
 import { isForEverybody, readWanted } from "../../api/history/event-pages.ts";
 import { describeAuthor } from "../../api/http/describe-operation.ts";
 import { notificationOf } from "../../api/monitoring/notification.ts";
+import { isFailover } from "../../api/status/describe-recent-failover.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 
@@ -24,13 +25,11 @@ export class EventLog extends LoopBase<OwnMember & { readonly eventIdAtStart: nu
   readonly #awaited = { downtime: new Set<unknown>(), losses: new Set<unknown>() };
 
   async turn(): Promise<Pause> {
-    const { consensus, eventIdAtStart } = this.options;
+    const { consensus } = this.options;
     const { appliedIndex } = consensus;
     const { events, next } = await readWanted(consensus, this.#lastId, Infinity, isForEverybody);
     // A new member receives the cluster's whole past at once, which does not belong in its log.
-    const isPast = ({ atMs }: StoredEvent) => eventIdAtStart === 0 && atMs < this.#startedAtMs;
-    for (const event of this.#lastId === 0 ? events.filter((each) => !isPast(each)) : events)
-      this.#log(event);
+    for (const event of events) if (this.#lastId > 0 || event.atMs >= this.#startedAtMs) this.#log(event);
     this.#lastId = next;
     this.#logPrimaryChanges();
     return { until: () => consensus.appliedIndex !== appliedIndex };
@@ -59,8 +58,9 @@ export class EventLog extends LoopBase<OwnMember & { readonly eventIdAtStart: nu
       if (!isOver && !hasLosses) continue;
       const change = describeFailover(consensus.state, record);
       const isPlanned = kind === "switchover";
-      const moved = `${isPlanned ? "Switchover" : "Failover"} from ${from} to ${to}`;
-      const title = `${this.#lateness(change.at)}${from === to ? `Restart of the primary ${to}` : moved}`;
+      const what = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
+      const moved = from === to ? `Restart of the primary ${to}` : `${what} from ${from} to ${to}`;
+      const title = `${this.#lateness(change.at)}${moved}`;
       const commits = loss === null ? "No synchronous commit was lost." : `Possible data loss: ${loss}.`;
       const cause = isPlanned ? "" : ` Cause: ${change.reasonText}`;
       const text = `${title}: ${to} is primary and accepts writes.${cause} Downtime: ${renderPause(change)}. ${commits}`;

@@ -3,6 +3,7 @@ import pino from "pino";
 import type { Log, LogFields } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
 import { LogOutput } from "./log-output.ts";
+import { sentenceOf } from "./log-sentences.ts";
 import { textLine } from "./text-line.ts";
 
 const LEVELS = ["debug", "info", "warn", "error"] as const;
@@ -23,7 +24,9 @@ export function processLog(
   format: LogFormat,
   bound: Readonly<Record<string, unknown>>,
 ): ProcessLog {
-  const output = new LogOutput((lines) => logger.warn({ source: "guacamole", lines }, "log.dropped"));
+  const output = new LogOutput((lines) =>
+    logger.warn({ text: sentenceOf("log.dropped", { lines }), source: "guacamole", lines }, "log.dropped"),
+  );
   process.once("exit", () => output.finish());
   const logger = pino(
     {
