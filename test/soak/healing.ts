@@ -117,7 +117,10 @@ export class Healing {
     const { expectedWarnings, shape } = this.#world;
     // After a failover between two servers, commits would wait for a standby.
     const isPair = shape.members === "two-and-witness" && shape.durability === "quorum";
-    return warnings.filter(({ code }) => !expectedWarnings.has(code) && !(isPair && code === "no-failover"));
+    // No host is lost for good here, so nobody follows the hint to replace one.
+    return warnings
+      .filter(({ code }) => !expectedWarnings.has(code) && !(isPair && code === "no-failover"))
+      .map((each) => (each.code === "member-unreachable" ? { ...each, hint: "" } : each));
   }
 
   async #follow(texts: readonly (string | null | undefined)[]): Promise<boolean> {

@@ -196,9 +196,9 @@ describeLife(
       expect(connect(life, primary, "app", "app")).toBe("app");
       expect(await certificatesOf(life, primary, "other")).toEqual([]);
       const warned = async () =>
-        (await life.ask(primary, "status")).stdout.match(
-          new RegExp(wordingLike("newest-certificate-of-role", /\w+/), "g"),
-        );
+        (await life.ask(primary, "status")).stdout
+          .replace(/^WARNING: .*/, "")
+          .match(new RegExp(wordingLike("newest-certificate-of-role", /\w+/), "g"));
       expect(await warned()).toEqual([wording("newest-certificate-of-role", "other")]);
       await life.ask(primary, "role", "certificate", "revoke", "other", "--all", "--no-wait");
       expect(await warned()).toBeNull();
