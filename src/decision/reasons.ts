@@ -171,7 +171,7 @@ export const REASONS = {
   "cohort-leaving-lease": "Replication becomes synchronous: commits wait for standbys again.",
   "cohort-settling": "The primary is changing its synchronous standbys.",
   "cohort-settled": "The new synchronous standbys are in effect.",
-  "quorum-lost": "Too few synchronous standbys are streaming, so commits are blocked.",
+  "quorum-lost": "Too few synchronous standbys are streaming, so commits cannot be acknowledged.",
   "data-ready": "The member is streaming, and its copy of the data is complete.",
   "leader-beside-primary":
     "Raft leadership moves away from the primary's host, so that the loss of that host does not delay a failover.",

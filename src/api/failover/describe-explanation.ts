@@ -22,6 +22,7 @@ import { toInstant } from "../http/instant.ts";
 import { describeStranded } from "../replication/describe-consumers.ts";
 import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
 import { wayPastObstacles } from "../status/describe-obstacles.ts";
+import { describeRecentFailover } from "../status/describe-recent-failover.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
@@ -68,6 +69,7 @@ export function describeExplanation(
     archive: explainArchive(snapshot),
     consumersLost: describeStranded(snapshot),
     leader: describeLeader(snapshot),
+    recentFailover: describeRecentFailover(snapshot.state, snapshot.nowWallMs),
     ...(isPresent ? { warnings: describeWarnings(snapshot, toInstant(snapshot.nowWallMs)) } : {}),
     ifLost:
       lostIds.length > 0
@@ -122,9 +124,7 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
     case "commits-weaker":
       return "Writes continue with fewer copies of each commit.";
     case "commits-wait":
-      return reason === null
-        ? `Not writable now: ${detail}.`
-        : `Writes are blocked, and the primary is not replaced: ${why}`;
+      return reason === null ? `Not writable now: ${detail}.` : `Writes are blocked. ${why}`;
     case "held":
       return `No automatic failover: ${why}`;
     case "failover": {

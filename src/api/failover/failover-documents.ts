@@ -4,7 +4,7 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { PriceSchema } from "../http/price-document.ts";
 import { closed, instant, orNull } from "../http/schema.ts";
-import { WarningSchema } from "../status/cluster-documents.ts";
+import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
 import { CohortSchema } from "./policy-documents.ts";
 
 export const FailoverSchema = t.Object(
@@ -154,6 +154,7 @@ export const ExplanationSchema = t.Object(
       t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" }),
     ),
     lossOffer: orNull(LossOfferSchema),
+    recentFailover: ClusterSchema.properties.recentFailover,
     warnings: t.Optional(
       t.Array(WarningSchema, { description: "As in GET /v1/cluster. Absent from a prediction" }),
     ),

@@ -34,6 +34,7 @@ export function renderExplanation(explanation: ExplanationDocument): string {
     ...(isAsked || leader?.wayOut == null || leader.wayOut === wayOut
       ? []
       : [`What to do: ${leader.wayOut}`]),
+    ...(isAsked || explanation.recentFailover == null ? [] : [explanation.recentFailover.text]),
     ...(isAsked || explanation.archive == null ? [] : [explanation.archive]),
     ...(explanation.price?.losses ?? lossesByOlder(explanation)),
     ...(lossOffer === null ? [] : ["", ...renderLossOffer(lossOffer)]),

@@ -100,10 +100,18 @@ describe("guacamole explain", () => {
 
   test("begins with the first warning of status while writes continue", async () => {
     const { fake } = member;
-    fake.observations.set(M3, { ...observed(statusOf(M3, STANDBY)), isConnected: false });
-    fake.local = statusOf(M1, { ...PRIMARY, unguarded: ["role app"] });
+    fake.observations.set(M1, observed(statusOf(M1, PRIMARY)));
+    fake.observations.delete(M3);
     const [worst] = JSON.parse((await member.guacamole(["status", "--output", "json"])).out).warnings;
+    expect(worst.code).toBe("no-failover");
     expect((await member.guacamole(["explain"])).out.split("\n")[0]).toEndWith(worst.text);
+  });
+
+  test("mentions a recent failover as status does, but not in a prediction", async () => {
+    expect((await member.guacamole(["failover"])).code).toBe(0);
+    const { text } = JSON.parse((await member.guacamole(["status", "--output", "json"])).out).recentFailover;
+    expect((await member.guacamole(["explain"])).out).toContain(text);
+    expect((await member.guacamole(["explain", "--lost", "m2"])).out).not.toContain(text);
   });
 
   test("does not advise starting standbys that run and cannot connect to the primary", async () => {
