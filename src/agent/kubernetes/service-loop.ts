@@ -49,13 +49,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     const about = this.options.service;
     const primary = this.#missedPrimary();
     return primary === null
-      ? [
-          {
-            about,
-            text: `The Service ${about} would not be updated after a failover or another change: ${why}.`,
-            hint,
-          },
-        ]
+      ? [{ about, text: `The Service ${about} would not be updated after a failover: ${why}.`, hint }]
       : [
           {
             about,
@@ -99,10 +93,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
           ? `it belongs to another cluster, whose member ${decision.writer} wrote it`
           : "a newer Raft leader has written it";
       // A leader that was replaced learns of it within this time.
-      return this.#failed(
-        why,
-        `Each cluster needs its own Services. If the other cluster is gone, run '${forget}'.`,
-      );
+      return this.#failed(why, `Each cluster needs its own Services. If the other one is gone: '${forget}'.`);
     }
     if (decision.reason === "differs") {
       const written = await this.options.api.replace(withSlice(found.value, decision.slice));

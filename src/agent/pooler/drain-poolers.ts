@@ -152,7 +152,5 @@ async function giveUp(parts: DrainParts, stopId: string, holdUps: readonly HoldU
   if (change === null) return;
   await propose(parts, change, PROPOSAL_MS);
   if (plannedStopOf(consensus.state) === stopId)
-    throw new Error(
-      `PostgreSQL is not stopped while these transactions are open: ${describeHoldUps(holdUps)}`,
-    );
+    throw new Error(`PostgreSQL is not stopped during these transactions: ${describeHoldUps(holdUps)}`);
 }

@@ -26,10 +26,7 @@ export function explainHba(
   const { user, database = user, isReplication = false, encryption = "none", memberOf } = request;
   const address = request.address === undefined ? undefined : addressOf(request.address);
   if (address === undefined && encryption !== "none")
-    throw invalid(
-      "encryption",
-      "a connection over the Unix socket is never encrypted: give the client's address",
-    );
+    throw invalid("encryption", "the Unix socket is never encrypted: give the client's address");
   const { member, role, major } = placeOf(snapshot, request.member);
   const powerful = snapshot.state.powerfulRoles ?? null;
   const said = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };

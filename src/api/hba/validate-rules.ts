@@ -122,10 +122,7 @@ function refusals(
     const rule = hba.indexOf(fault.line ?? "");
     const map = identMaps.indexOf(fault.line ?? "");
     const field = rule !== -1 ? `rules.${rule + 1}` : map !== -1 ? `identMaps.${map + 1}` : "rules";
-    return {
-      field,
-      message: `PostgreSQL ${trial.version} on ${member.name} reports: ${describeFault(fault)}`,
-    };
+    return { field, message: `PostgreSQL ${trial.version} on ${member.name} says: ${describeFault(fault)}` };
   });
 }
 

@@ -24,9 +24,7 @@ export async function askPrograms(
   const trial = trialOf(await ports.ask(asked.id, TRY_PARAMETERS, { parameters: {}, names: own }));
   if (trial.kind !== "fits") return err(`${asked.name}: ${trial.why}`);
   return trial.libraries === undefined
-    ? err(
-        `the PostgreSQL binaries on ${asked.name} did not list their parameters; its supervisor's log says why`,
-      )
+    ? err(`PostgreSQL on ${asked.name} did not list its parameters; its supervisor's log says why`)
     : ok(withoutValues(trial.libraries.settings));
 }
 

@@ -33,11 +33,6 @@ export function awaitRemovalCommand(ports: CliPorts) {
         );
       if (await waitUntil(ports, REMOVAL_MS_MAX, isMember, (is) => !is))
         throw new CliError(EXIT.failed, `${member} is still a member`, "'guacamole status' says why.");
-      printResult(
-        ports,
-        options.output,
-        pod,
-        () => `${member} has stopped, or has been removed from the cluster.\n`,
-      );
+      printResult(ports, options.output, pod, () => `${member} has stopped, or has been removed.\n`);
     });
 }

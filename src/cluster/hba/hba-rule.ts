@@ -282,9 +282,7 @@ function checkOptions(
     const value = options[name] ?? "";
     if (!known.includes(name)) {
       const what = known.length === 0 ? "none" : known.join(", ");
-      return err(
-        `'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (valid options: ${what})`,
-      );
+      return err(`'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (valid: ${what})`);
     }
     if (value.length > COMMENT_MAX || hasControls(value))
       return err(

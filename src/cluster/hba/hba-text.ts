@@ -113,9 +113,7 @@ function readRule(fields: Fields): Result<HbaRule, string> {
   const [methodField, ...optionFields] = afterAddress;
   const method = only(methodField);
   if (method === null)
-    return err(
-      methodField === undefined ? "the line ends before the method" : "a rule must have exactly one method",
-    );
+    return err(methodField === undefined ? "the line ends before the method" : "give only one method");
   const options = readOptions(optionFields.flat());
   if (!options.ok) return options;
   return ok({

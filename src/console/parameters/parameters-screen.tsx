@@ -127,10 +127,7 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
             ({ members }) =>
               listed([
                 ...new Set(
-                  members.flatMap(
-                    ({ source }) =>
-                      source?.replace("base-file", "postgresql.conf").replaceAll("-", " ") ?? [],
-                  ),
+                  members.flatMap(({ source }) => source?.replace("base-file", "postgresql.conf") ?? []),
                 ),
               ]),
           ],

@@ -73,13 +73,7 @@ function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): r
     );
   return isSame
     ? []
-    : [
-        {
-          kind: "guard",
-          grants: wanted,
-          reason: "the supervisor's list of break-glass access is out of date",
-        },
-      ];
+    : [{ kind: "guard", grants: wanted, reason: "the supervisor's list of access is out of date" }];
 }
 
 function isAsWanted(wanted: GuardedGrant, status: GuardedStatus | undefined): boolean {

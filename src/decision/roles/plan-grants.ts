@@ -133,9 +133,7 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
     }
   }
   for (const [what, names] of dangerous)
-    unmet.add(
-      `${what} ${told([...names])} in schema ${schema} would give the grantee its owner's rights: ${ONLY_ADMIN}.`,
-    );
+    unmet.add(`${what} ${told([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`);
   const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
     chunks(names).map((some) => ({
       statement: {

@@ -14,9 +14,7 @@ export async function holdForService(config: KubernetesConfig): Promise<Hold | n
   if (!found.ok)
     return found.error.status === 404
       ? null
-      : but(
-          `it is not known whether the Service ${primaryService} belonged to an earlier cluster: ${found.error.why}`,
-        );
+      : but(`the Service ${primaryService} may belong to an earlier cluster: ${found.error.why}`);
   if (readSlice(found.value).stamp === null) return null;
   return but(
     `the Service ${primaryService} belonged to an earlier cluster: start a pod that has its data, or allow a new, empty cluster with '${forgetCommand(config, found.value)}'`,

@@ -53,10 +53,7 @@ export class SlowStatements {
     if (begun?.failure === null && begun.text === text) {
       this.#begun.delete(key);
       // The plan may be from before it ended.
-      return {
-        isPassing: true,
-        message: "The statement has just finished, and its result is being checked.",
-      };
+      return { isPassing: true, message: "The statement has finished. Its result is being checked." };
     }
     if (begun === undefined || (begun.failure !== undefined && begun.text !== text)) {
       const waits = "subscription" in subject || "slot" in subject;

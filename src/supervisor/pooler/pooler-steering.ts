@@ -414,10 +414,7 @@ export class PoolerSteering {
     const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
     const endIfDead = async (server: string): Promise<void> => {
       if (await takesConnections(server, clock)) return;
-      await this.#endLinks(
-        (at, name) => readers.has(name) && at === server,
-        "their server is not responding",
-      );
+      await this.#endLinks((at, name) => readers.has(name) && at === server, "their server is unreachable");
     };
     for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
     this.strandedAtMs = null;
