@@ -64,11 +64,7 @@ export function decideFollow(view: MemberView, reign: Reign, postgres: StandbySt
     case "alien":
       return decideClone(view, relation.detail);
     case "forked": {
-      const kept = keepData(
-        view,
-        reign,
-        `its WAL diverged from the primary's at ${formatLsn(relation.atLsn)}`,
-      );
+      const kept = keepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
       if (kept !== null) return kept;
       if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const cutOff = cutOffFirst(view, reign, postgres);
@@ -113,11 +109,7 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
   // It may have connected once more between the reload and its end.
   if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
   return postgres.isReplayingOwnWal === true
-    ? wait(
-        "configuring",
-        `it replays its local WAL first, now at ${formatLsn(postgres.replayedLsn)}`,
-        "urgent",
-      )
+    ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
     : wait("configuring", "the old WAL receiver is still stopping", "urgent");
 }
 

@@ -11,10 +11,8 @@ export const REASONS = {
   initialized: "initdb is done.",
   "first-primary": "The initialized member becomes the first primary.",
   steady: "No failover or switchover is in progress.",
-  "source-moved":
-    "The source that this standby cluster replicates from has a new primary, or a new timeline.",
-  "source-away":
-    "This standby cluster cannot replicate: no host of its source can be reached and accepts writes.",
+  "source-moved": "The source of this standby cluster has a new primary, or a new timeline.",
+  "source-away": "This standby cluster cannot replicate: it reaches no primary at its source.",
   "source-set-back":
     "Replication from the source has stopped: the source lacks WAL that this standby cluster has, as after a restore from an older copy.",
   "followed-data-kept":
@@ -23,8 +21,7 @@ export const REASONS = {
   "head-connecting": "The standby leader is not streaming from the source yet.",
   "site-ceded":
     "This site has stopped for a site switchover, and does not know yet whether the other site has taken over.",
-  "offer-awaiting-wal":
-    "The other site has stopped for a site switchover. Members are receiving its last WAL.",
+  "offer-awaiting-wal": "Site switchover: the other site has stopped, and its last WAL is being received.",
   "offer-taken": "Enough members have all WAL of the other site, so this site takes over.",
   "offer-refused": "Too few members have all WAL of the other site, so that site stays the primary site.",
   "promotion-waiting":
@@ -36,8 +33,7 @@ export const REASONS = {
   "major-undoing": "The major upgrade is being undone, and the old version of PostgreSQL starts again.",
   "major-ending": "The rollback of the major upgrade waits until the primary with the new version is fenced.",
   "major-stopped": "PostgreSQL is stopped for a major upgrade.",
-  "major-switching":
-    "The data directory of the other major version is being put in place, and PostgreSQL starts on it.",
+  "major-switching": "PostgreSQL is switching to the data directory of the other major version.",
   "major-way-back":
     "PostgreSQL stays stopped on this member, which keeps the old version's data for a rollback of the major upgrade.",
   "site-way-back":
@@ -56,52 +52,42 @@ export const REASONS = {
     "The primary could not reach the Raft leader before its lease expired, so its PostgreSQL was stopped.",
   "promises-missing":
     "The directory PGDATA.guacamole, which holds this member's fencing state, is missing beside its data directory.",
-  "delayed-data-kept":
-    "This delayed standby can no longer replicate from the primary. Its older data is kept.",
+  "delayed-data-kept": "This delayed standby can no longer replicate. Its older data is kept.",
   "meeting-others": "PostgreSQL starts once another member has confirmed that this host is not a copy.",
-  "departure-noted":
-    "A member is unreachable. Its last positions in the WAL and in the Raft log are recorded.",
+  "departure-noted": "A member is unreachable. Its last WAL and Raft log positions are recorded.",
   "log-noted": "A member's positions in the WAL and in the Raft log are recorded.",
   "member-lost": "The primary's host stopped responding, and no standby streams from it.",
-  "member-gone":
-    "The primary's host refused or closed guacamole's connections, and no standby streams from it.",
+  "member-gone": "The primary's host refused or closed connections, and no standby streams from it.",
   "primary-silent": "The primary's host is not responding. The heartbeat timeout has not passed yet.",
   "primary-silent-but-streaming":
     "guacamole does not answer on the primary's host, but PostgreSQL works there: a standby still streams from it.",
   "primary-outlives-lease":
     "The primary's lease has expired, and its PostgreSQL still runs: a standby streams from it, and nothing on its host stops it.",
   "primary-not-answering": "PostgreSQL does not answer on the primary.",
-  "postmaster-frozen":
-    "The primary's postmaster is suspended, by a signal or a debugger, and accepts no connections.",
+  "postmaster-frozen": "The primary's postmaster process is suspended, and accepts no connections.",
   "not-taking-connections": "The primary accepts no new connections.",
-  "restarting-sick":
-    "PostgreSQL is being restarted, because it refuses new sessions and a restart can cure that.",
+  "restarting-sick": "PostgreSQL refuses new sessions until it restarts, so it is being restarted.",
   "successor-unfit":
     "The failover waits briefly for a better standby: some applications would not work on the only one that can take over now.",
   "writes-stalled": "Writes hang on the primary.",
   "disk-stalled": "The primary's disk does not respond.",
   "disk-full": "The disk is full.",
   "commits-stalled": "Commits are blocked: the standbys are running, but cannot connect to the primary.",
-  "replay-awaited":
-    "Commits are blocked until a synchronous standby has replayed its WAL and connects to the primary.",
+  "replay-awaited": "Commits are blocked until a synchronous standby has replayed its WAL and reconnects.",
   "cohort-name-shared":
     "Two servers replicate under the same application_name. Commits do not wait for that standby until only one does.",
   paused: "Automatic failover is paused.",
   "crash-loop": "Each new primary has crashed soon after its promotion, so the next failover is delayed.",
   "waiting-for-lease-end":
     "The failover waits until the old primary's lease expires, because that primary may accept writes until then.",
-  "primary-restarting":
-    "The failover waits briefly for the old primary to restart, because it has every commit.",
-  "standbys-pledging":
-    "The failover waits briefly until more standbys have stopped receiving WAL from the old primary.",
+  "primary-restarting": "The failover waits briefly for the old primary to restart: it has every commit.",
+  "standbys-pledging": "The failover waits briefly for more standbys to disconnect from the old primary.",
   "successor-too-far-behind": "Every standby is behind the old primary by more than `maxLagBytes`.",
   "successor-diverged": "Every standby has WAL that the old primary never had, and lacks some of its WAL.",
   "primary-started-again": "The primary is being restarted in place, as planned.",
   "primary-shutting-down": "The primary is shutting down, and no other member could take over.",
-  "primary-ended":
-    "The primary was stopped for the shutdown of its host, and no other member could take over.",
-  "primary-awaited":
-    "The members were shut down cleanly. The failover waits for the former primary to start again.",
+  "primary-ended": "The primary was stopped for its host's shutdown, and no other member could take over.",
+  "primary-awaited": "After a clean shutdown of the members, the failover waits for their primary to start.",
   "resume-comparing":
     "The primary was shut down cleanly. It starts again once the standbys have reported their WAL positions.",
   "primary-resuming": "The primary was shut down cleanly, and starts again with its unlogged tables intact.",
@@ -156,8 +142,7 @@ export const REASONS = {
   "switchover-due": "A scheduled switchover is due, but is blocked for now.",
   "switchover-asking":
     "A scheduled switchover is due; the hook before-switchover runs on the primary's host.",
-  "switchover-given-up":
-    "A scheduled switchover was cancelled, because it was not possible at the scheduled time.",
+  "switchover-given-up": "A scheduled switchover was cancelled, because it was not possible when it was due.",
   "switchover-target-lost": "The target of the switchover can no longer take over.",
   "break-glass-over": "Break-glass access has expired.",
   "cohort-growing": "A standby is streaming, and is added to the synchronous standbys.",
@@ -190,8 +175,7 @@ export const REASONS = {
   // Who votes.
   "voters-changing": "A change of the Raft voters is in progress.",
   "voters-settled": "The Raft voters need no change.",
-  "voters-even":
-    "One member does not vote in Raft until another one joins, so that the number of voters stays odd.",
+  "voters-even": "To keep the number of Raft voters odd, one member does not vote until another joins.",
   "voters-catching-up": "A member receives the Raft log, and will vote once it has caught up.",
   "voters-unheard": "The Raft voters stay unchanged, because too few of the new voters can be reached.",
   "voters-growing": "A member has caught up with the Raft log, and becomes a voter.",
@@ -204,8 +188,7 @@ export const REASONS = {
   "feature-level-rising": "Every member runs the new release: its features become available.",
   // The member's side.
   witness: "This member has no PostgreSQL.",
-  "supervisor-unreachable":
-    "The supervisor, guacamole's process that controls PostgreSQL on this host, is not responding.",
+  "supervisor-unreachable": "guacamole's supervisor process, which controls PostgreSQL, is not responding.",
   "data-directory-foreign": "The data directory holds data that this member cannot use; it is not touched.",
   "data-directory-missing":
     "The data directory is missing, although this member had data. Mount it again, or rebuild the member with 'guacamole member reinit NAME'.",
@@ -238,8 +221,7 @@ export const REASONS = {
     "PostgreSQL is replaying its local WAL. The failover waits until that shows how much WAL this member has.",
   "restarting-stuck":
     "The standby waits for WAL that the new primary will never send, so PostgreSQL is restarted.",
-  "wal-damaged":
-    "This standby has received WAL that it cannot replay. It stops replicating, and is cloned again.",
+  "wal-damaged": "This standby cannot replay WAL that it has received, so it is cloned again.",
   "wal-vanished":
     "WAL files have disappeared from the primary's pg_wal. It stays primary, and guacamole is making it crash-safe again.",
   "freeing-replay":

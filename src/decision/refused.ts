@@ -29,9 +29,6 @@ export function noPrimary(snapshot: ClusterSnapshot, purpose: string): Decided<n
   const [code, why] =
     snapshot.state.following == null
       ? (["not-initialized", "PostgreSQL is not initialized"] as const)
-      : ([
-          "following",
-          "this is a standby cluster, which replicates from a remote primary. Nothing was changed",
-        ] as const);
+      : (["following", "this is a standby cluster. Nothing was changed"] as const);
   return refused(code, `There is no primary ${purpose}: ${why}.`, `${firstStep(snapshot)}.`);
 }

@@ -5,12 +5,10 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "not-initialized": "Run 'guacamole init'.",
   initializing: "Wait; 'guacamole operation list' shows the progress.",
   "promotion-under-way": "Wait. A promotion that makes no progress for 30 s is abandoned.",
-  "primary-started-again":
-    "Wait. A restart that makes no progress for 30 s is abandoned, and a failover may follow.",
+  "primary-started-again": "Wait. After 30 s without progress the restart fails, and a failover may follow.",
   "primary-shutting-down":
     "Wait. The shutdown is forced after 30 s without progress, or at the deadline of the host's shutdown.",
-  "primary-ended":
-    "Start the primary's host. If it is still running, run 'guacamole shutdown --cancel' there.",
+  "primary-ended": "Start the primary's host. If it is still up, run 'guacamole shutdown --cancel' there.",
   "primary-awaited":
     "Start the former primary. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause --reason TEXT' prevents that.",
   "resume-comparing": "Wait: this takes a minute at most.",
@@ -20,8 +18,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Wait: the restart continues, or fails after its timeout. 'guacamole operation pause ID' or 'guacamole operation cancel ID' stops it.",
   "restart-pricing": "Wait a few seconds.",
   "restart-under-way": "Wait until the member has restarted.",
-  "stop-waiting":
-    "Wait a few seconds: the stop continues, or fails. 'guacamole member start NAME' cancels it.",
+  "stop-waiting": "Wait briefly: the stop continues, or fails. 'guacamole member start NAME' cancels it.",
   "source-away":
     "Check the source and the network to it. If the source is lost, 'guacamole site promote' shows the possible data loss, and promotes this site.",
   "source-set-back":
@@ -56,17 +53,14 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "successor-unfit": "Wait: after 5 s at most, the best available standby is promoted.",
   "writes-stalled": "Repair the disk with the primary's WAL, or repair a standby so that it can take over.",
   "disk-stalled": "Repair the disk. Once PostgreSQL stops working, a standby takes over if one can.",
-  "disk-full":
-    "Free space on the primary's disk, or repair a standby that has space, so that it can take over.",
-  "commits-stalled":
-    "Check the network and the firewall between the standbys and the primary's PostgreSQL port.",
+  "disk-full": "Free space on the primary's disk, or repair a standby that has space and can take over.",
+  "commits-stalled": "Check the network and firewall between the standbys and the primary's PostgreSQL port.",
   "replay-awaited":
     "Wait: guacamole ends any pause or query that blocks the replay ('guacamole events' shows it). Starting another standby also helps.",
   "most-members-silent": "Check the network of the Raft leader ('guacamole consensus').",
   "majority-lost":
     "Start members until more than half of the voters are running and can reach each other; the cluster then recovers automatically. If they are permanently lost, 'guacamole recover force-new-group' continues from a remaining member.",
-  paused:
-    "'guacamole resume' turns automatic failover back on. 'guacamole failover' also works while it is paused.",
+  paused: "'guacamole resume' turns automatic failover back on. 'guacamole failover' works during the pause.",
   "crash-loop":
     "Find the cause of the crashes in PostgreSQL's log. The next failover follows automatically; 'guacamole failover' starts it now.",
   "restored-data-missing":
@@ -96,8 +90,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "switchover-due":
     "Wait: the switchover starts once it is possible, or is cancelled within five minutes. 'guacamole switchover --cancel' cancels it now.",
   "switchover-asking": "Wait until the hook before-switchover has finished.",
-  "cohort-settling":
-    "Wait until enough standbys have received every commit; 'guacamole status' shows their lag.",
+  "cohort-settling": "Wait until enough standbys have every commit; 'guacamole status' shows their lag.",
   "quorum-lost":
     "Start a stopped standby, or let a running one connect to the primary: 'guacamole status' shows why each is not streaming. Or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
   "removal-would-block":

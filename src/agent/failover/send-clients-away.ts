@@ -43,7 +43,7 @@ export class ClientSender {
   async #disconnect(pids: readonly number[]): Promise<void> {
     const fields = {
       what: "clients",
-      why: "their commits are blocked, because this primary is isolated from the other members",
+      why: "their commits wait on an isolated primary",
     };
     try {
       await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });

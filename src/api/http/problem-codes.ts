@@ -80,8 +80,7 @@ export const PROBLEM_MEANINGS = {
   "restore-refused": "The cluster did not switch to the restored data.",
   "retention-unset": "No retention is set, so no backup is removed.",
   "role-not-in-force": "The role is in the spec, but not yet applied on the server.",
-  "role-unknown":
-    "No role of this name is in the spec or, for requests that accept unmanaged roles, on the server.",
+  "role-unknown": "The role is not in the spec or, where unmanaged roles are accepted, not on the server.",
   "rule-unknown": "No pg_hba.conf rule has this name or number.",
   "scope-insufficient": "The caller's scopes do not allow this.",
   "session-ended":

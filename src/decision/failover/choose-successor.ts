@@ -151,14 +151,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
     if (isWaitedFor && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
-    if (taken !== undefined)
-      return choose(
-        view,
-        reign,
-        taken,
-        offered,
-        "an operator accepted the loss of commits that the new primary lacks",
-      );
+    if (taken !== undefined) return choose(view, reign, taken, offered, ACCEPTED_LOSS);
     const missing = asked.filter((id) => !pledged.has(id));
     const offer = offerOf(offered);
     if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
@@ -207,13 +200,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   if (isChecking(chosen) && chosen !== taken)
     return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
-    return choose(
-      view,
-      reign,
-      chosen,
-      offered,
-      "an operator accepted the loss of commits that the new primary lacks",
-    );
+    return choose(view, reign, chosen, offered, ACCEPTED_LOSS);
   const endsAsPrimary = inside.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
@@ -469,6 +456,8 @@ export function unguardedLoss(primary: PostgresStatus | null | undefined): strin
     ? null
     : `commits of ${unguarded.join(", ")} may be lost: synchronous_commit is lowered there`;
 }
+
+const ACCEPTED_LOSS = "an operator accepted the loss of commits that the new primary lacks";
 
 function leaseLoss(lacksBytes: number): string {
   return lacksBytes === 0

@@ -64,7 +64,7 @@ export class Watchdog {
       this.#timeoutMs = device.setTimeout(timeoutSeconds(leaseMs)) * 1_000;
       if (this.#timeoutMs >= leaseMs)
         throw new Error(
-          `the watchdog's timeout cannot be set below ${renderDuration(this.#timeoutMs)}, and a lease lasts ${renderDuration(leaseMs)}`,
+          `its minimum timeout is ${renderDuration(this.#timeoutMs)}, and a lease lasts ${renderDuration(leaseMs)}`,
         );
       this.#device = device;
       this.#leaseMs = leaseMs;
