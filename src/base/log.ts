@@ -1,5 +1,8 @@
 export type LogFields = Readonly<Record<string, unknown>>;
 
+/** A line with its own sentence, before it is written. */
+export type LogLine = LogFields & Readonly<{ level: keyof Log; event: string; text: string }>;
+
 /**
  * Logging: a constant event name with dots, which one can search for, and fields with units.
  *

@@ -5,6 +5,7 @@
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
+import { EventLog } from "../agent/history/event-log.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { OwnTlsKeeper } from "../agent/identity/own-tls-keeper.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
@@ -16,6 +17,7 @@ import type { OwnMember } from "../agent/own-member.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
 import { RoomWatch } from "../agent/status/room-watch.ts";
+import { lineOfEvent, linesOfChange } from "../api/history/log-lines.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -43,7 +45,6 @@ import type { MemberConfig } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { keysInData } from "./config/paths-in-data.ts";
 import { Hooks } from "./failover/hooks.ts";
-import { EventLog } from "./history/event-log.ts";
 import { apiTls } from "./identity/api-certificate.ts";
 import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
@@ -253,7 +254,7 @@ async function startLoops(
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
     ...declared.loops,
-    new EventLog({ ...self, eventIdAtStart: consensus.eventIdAtStart }),
+    new EventLog({ ...self, eventIdAtStart: consensus.eventIdAtStart, lineOfEvent, linesOfChange }),
     trusting,
     addresses,
     certificates,

@@ -47,7 +47,7 @@ export const EVENT_SENTENCES: Sentences = {
   "site.gave-way": ({ site, isPlanned }) =>
     isPlanned
       ? `The site ${site} is the primary site now, and this site is its standby cluster.`
-      : `The site ${site} was promoted, so this site is demoted to its standby cluster. Commits that ${site} lacks are kept as diverged WAL: see 'guacamole member forks'.`,
+      : `The site ${site} was promoted, so this site is demoted to its standby cluster. Commits that ${site} lacks are kept as diverged WAL: see 'guacamole member forks NAME'.`,
   "primary.fenced": ({ member, reason }) =>
     `${member} is being replaced as primary (${reason})${isReason(reason) && reason !== "switchover" ? `: ${REASONS[reason]}` : ""}`,
   "primary.appointed": ({ member, position }) =>

@@ -25,7 +25,7 @@ export function processLog(
   bound: Readonly<Record<string, unknown>>,
 ): ProcessLog {
   const output = new LogOutput((lines) =>
-    logger.warn({ text: sentenceOf("log.dropped", { lines }), source: "guacamole", lines }, "log.dropped"),
+    logger.warn({ message: sentenceOf("log.dropped", { lines }), source: "guacamole", lines }, "log.dropped"),
   );
   process.once("exit", () => output.finish());
   const logger = pino(

@@ -4,7 +4,8 @@ import { sentenceOf } from "./log-sentences.ts";
 
 /** These events, and decisions with these reasons, only repeat what the lines beside them say. */
 const CHATTER = /^(member\.acted|raft\.timing-changed)$/;
-const BOOKKEEPING = /^(history-told|operation-(progress|done)|cohort-settl(ing|ed)|promotion-seen)$/;
+const BOOKKEEPING =
+  /^(history-told|operation-(progress|done)|cohort-settl(ing|ed)|promotion-seen|not-leader)$/;
 /** Failures are known by their names. Each line of the audit trail and of a hook is a record of its own. */
 const FAILURE = /^(?!audit\.|hook\.).*[.-](not-.*|failed|refused|unknown|unreadable|problem)$/;
 /** A failure has ended once it has not been repeated for so long. */
@@ -19,7 +20,9 @@ export function readableLog(log: Log): Log {
       const key = FAILURE.test(event) ? [event, ...Object.values(fields)].join("\n") : null;
       const before = key === null ? undefined : failures.get(key);
       const isChatter = CHATTER.test(event) || BOOKKEEPING.test(String(fields["reason"]));
-      if (before === undefined) log[isChatter ? "debug" : level](event, { text, ...fields });
+      // Collectors take a `text` beside a `source` for a line of that program.
+      const sentence = event === "log.dropped" ? { message: text } : { text };
+      if (before === undefined) log[isChatter ? "debug" : level](event, { ...sentence, ...fields });
       if (key === null) return;
       const repeats = before === undefined ? 0 : before.repeats + 1;
       const end = () => {

@@ -55,6 +55,13 @@ test("a failure that repeats is logged when it begins and when it has ended", as
   expect(lines).toHaveLength(4);
 });
 
+test("the count of a program's dropped lines is not taken for one of its lines", () => {
+  const { lines, log } = opened();
+  log.warn("log.dropped", { source: "postgresql", lines: 7 });
+  expect(lines).toMatchObject([{ message: expect.stringContaining("7") }]);
+  expect(lines[0]).not.toHaveProperty("text");
+});
+
 test.each(["audit.refused", "hook.failed", "supervisor.clone.started"])("%s is logged each time", (event) => {
   const { lines, log } = opened();
   log.info(event, {});

@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
+import { EventLog } from "../../../src/agent/history/event-log.ts";
+import { lineOfEvent, linesOfChange } from "../../../src/api/history/log-lines.ts";
 import type { Epoch } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { FailoverRecord } from "../../../src/cluster/state.ts";
-import { EventLog } from "../../../src/main/history/event-log.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { WatchedCluster } from "../../support/monitoring/watched-cluster.ts";
 import { NOW_MS } from "../../support/situation.ts";
@@ -38,7 +39,7 @@ function started(clock: CountingClock, eventIdAtStart: number, record: FailoverR
   const at = (level: string) => (event: string, fields?: LogFields) =>
     void lines.push({ level, event, ...fields });
   const log = { error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") };
-  const loop = new EventLog({ ...cluster.watcher("m3"), log, eventIdAtStart });
+  const loop = new EventLog({ ...cluster.watcher("m3"), log, eventIdAtStart, lineOfEvent, linesOfChange });
   /** The lines of one turn. */
   const turn = async (now = record) => {
     cluster.state = { ...cluster.state, failovers: [now] };

@@ -1,0 +1,71 @@
+/** Writes the cluster's events into this member's log, so that the log of any member tells what has happened. */
+
+import type { LogLine } from "../../base/log.ts";
+import type { StoredEvent } from "../../cluster/consensus.ts";
+import { hasPhase } from "../../cluster/failover/failover-history.ts";
+import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+
+export interface EventLogOptions extends OwnMember {
+  /** Events up to this one were logged by an earlier process. */
+  readonly eventIdAtStart: number;
+  /** The lines in the API's words. */
+  readonly lineOfEvent: (
+    view: Pick<OwnMember, "selfId"> & { state: ClusterState },
+    event: StoredEvent,
+  ) => LogLine;
+  readonly linesOfChange: (state: ClusterState, record: FailoverRecord) => Record<Part, LogLine | null>;
+}
+
+/** These parts of a change of the primary reach the cluster state after the promotion, and without an event. */
+type Part = "downtime" | "losses";
+
+const EVENTS_AT_ONCE = 500;
+
+export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
+  readonly name = "event-log";
+  readonly failureEvent = "cluster.events-not-read";
+  readonly atStop = "leave";
+  readonly #startedAtMs = this.options.clock.wallMs();
+  #lastId = this.options.eventIdAtStart;
+  /** A new member receives the cluster's whole past, which does not belong in its log. */
+  #isInPast = this.#lastId === 0;
+  /** The parts that are not logged yet, each after the epoch of its new primary. */
+  readonly #awaited = new Set<string>();
+
+  async turn(): Promise<Pause> {
+    const { consensus, selfId, lineOfEvent, linesOfChange } = this.options;
+    const { appliedIndex } = consensus;
+    const events = await consensus.readEvents(this.#lastId, EVENTS_AT_ONCE);
+    const { state } = consensus;
+    for (const event of events) {
+      const { id, name, atMs, fields, audit } = event;
+      this.#lastId = id;
+      this.#isInPast &&= atMs < this.#startedAtMs;
+      // The audit trail is logged by the member that got the request.
+      if (this.#isInPast || audit !== undefined) continue;
+      this.#log(lineOfEvent({ state, selfId }, event), atMs);
+      if (name === "primary.promoted")
+        this.#awaited.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
+    }
+    if (events.length === EVENTS_AT_ONCE) return 0;
+    for (const record of state.failovers ?? []) {
+      const isKnown = { downtime: hasPhase(record, "writable"), losses: record.lost !== undefined };
+      for (const part of ["downtime", "losses"] as const)
+        if (isKnown[part] && this.#awaited.delete(`${record.nextEpoch} ${part}`))
+          this.#log(linesOfChange(state, record)[part], record.atMs);
+    }
+    return { until: () => consensus.appliedIndex !== appliedIndex };
+  }
+
+  /** A member that was down gets the events of that time when it is back, and they must not read as news. */
+  #log(line: LogLine | null, atMs: number): void {
+    if (line === null) return;
+    const { level, event, text, ...fields } = line;
+    const at = new Date(atMs).toISOString();
+    const earlier = atMs < this.#startedAtMs ? `Earlier, at ${at}: ` : "";
+    this.options.log[level](event, { text: `${earlier}${text}`, ...fields, at });
+  }
+}

@@ -1,0 +1,46 @@
+/** Events and changes of the primary as lines of a member's log. */
+
+import type { LogLine } from "../../base/log.ts";
+import type { StoredEvent } from "../../cluster/consensus.ts";
+import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
+import { describeFailover } from "../failover/failover-routes.ts";
+import { renderLost, renderPause } from "../failover/failover-steps.ts";
+import { describeAuthor } from "../http/describe-operation.ts";
+import { notificationOf } from "../monitoring/notification.ts";
+import { isFailover } from "../status/describe-recent-failover.ts";
+
+/** These events need attention, although no notification is sent for them by default. */
+const TROUBLING = /^(site\.(halted|reclaimed|refusing)|config\.drift|replay\.freed|pooler\.deallocate)/;
+
+/** The line has the level of the event's notification. */
+export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: StoredEvent): LogLine {
+  const { byName } = describeAuthor(view.state, String(event.fields["by"]));
+  const named = byName === undefined ? event : { ...event, fields: { ...event.fields, by: byName } };
+  const { name, severity, message, hint } = notificationOf("", view, named);
+  const isCalm = severity === "info" && !TROUBLING.test(name);
+  const level = isCalm ? "info" : severity === "critical" && name === "warning.begun" ? "error" : "warn";
+  return { level, event: "cluster.event", text: message, hint: hint ?? undefined, name };
+}
+
+/** One line tells the cause and the downtime. The other tells what was lost besides commits, and is null if nothing was. */
+export function linesOfChange(state: ClusterState, record: FailoverRecord) {
+  const change = describeFailover(state, record);
+  const { number, kind, from, to, loss, reasonText } = change;
+  const isPlanned = kind === "switchover";
+  const what = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
+  const title = from === to ? `Restart of the primary ${to}` : `${what} from ${from} to ${to}`;
+  const commits = loss === null ? "No synchronous commit was lost." : `Possible data loss: ${loss}.`;
+  const cause = isPlanned ? "" : ` Cause: ${reasonText}`;
+  const text = `${title}: ${to} is primary and accepts writes.${cause} Downtime: ${renderPause(change)}. ${commits}`;
+  const fields = { from, to, hint: `'guacamole history show ${number}' has the details.` };
+  const level = isPlanned && loss === null ? "info" : "warn";
+  const downtime: LogLine = { level, event: "cluster.primary-changed", text, ...fields };
+  const lost = renderLost(change).join(" ");
+  const losses: LogLine = {
+    level: "warn",
+    event: "cluster.change-losses",
+    text: `${title}: ${lost}`,
+    ...fields,
+  };
+  return { downtime, losses: lost === "" ? null : losses };
+}
