@@ -134,7 +134,7 @@ function whyImpossible({ name, spec, present, declared, observed }: Declared): s
     return "guacamole or CREATE DATABASE depends on this database: only a token of scope 'admin' may manage it.";
   const missing = rolesNamed(spec).find((role) => !isKnown(role, declared, observed));
   if (missing !== undefined)
-    return `The role ${missing} does not exist: create it with 'guacamole role set' or with SQL.`;
+    return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
   if (present === undefined) return null;
   const { encoding, locale } = spec;
   if (encoding !== undefined && encoding.toUpperCase() !== present.encoding.toUpperCase())

@@ -112,7 +112,7 @@ function whyImpossible({ name, spec, powerful, isKnown, hasDatabase }: Declared)
   );
   const missing = joined.find((role) => !isKnown(role));
   if (missing !== undefined)
-    return `The role ${missing} does not exist: create it with 'guacamole role set' or with SQL.`;
+    return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
   const nowhere = Object.keys(spec.databaseSettings ?? {}).find((each) => !hasDatabase(each));
   if (nowhere !== undefined) return `The database ${nowhere} does not exist.`;
   if (spec.isTrusted === true) return null;

@@ -435,7 +435,7 @@ export class Restoring {
     const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
       throw unavailable("the cluster has not switched to the restored data yet, so nothing is removed");
-    this.#job.abort(new Error("it was cancelled with 'guacamole restore forget'"));
+    this.#job.abort(new Error("it was cancelled with 'guacamole restore forget MEMBER'"));
     // It would write into the directory that is being removed.
     await this.#job.ended();
     // First: half a copy is never adopted.
