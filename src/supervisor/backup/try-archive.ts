@@ -54,7 +54,7 @@ export async function whyNoArchiveIn(directory: string, dataDirectory: string): 
   if (ran.ok && ran.value.stdout.includes("guacamole wal archive")) return null;
   // A restart would not mend that.
   if (!ran.ok && ran.error.hasTimedOut)
-    return `a test run of 'guacamole wal archive FILE' did not finish within ${RUN_MS_MAX / 1_000} s. The host may be overloaded: try again`;
+    return `a test run of guacamole's archive_command did not finish within ${RUN_MS_MAX / 1_000} s. The host may be overloaded: try again`;
   return "PostgreSQL was started without this release of guacamole in its PATH. Run 'guacamole restart' first";
 }
 
