@@ -15,7 +15,9 @@ export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
     const { catalog, holderPid } = checks.lockWait;
     const held = holderPid === null ? "" : `, which process ${holderPid} holds`;
     const end =
-      holderPid === null ? "terminate the lock's holder (see pg_locks)" : `run SELECT pg_terminate_backend(${holderPid})`;
+      holderPid === null
+        ? "terminate the lock's holder (see pg_locks)"
+        : `run SELECT pg_terminate_backend(${holderPid})`;
     warnings.push({
       code: "catalog-locked",
       member,

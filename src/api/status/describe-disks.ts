@@ -26,7 +26,8 @@ const HARMS: Readonly<Record<DiskPlace, string>> = {
   wal: "PostgreSQL cannot write there",
   tablespace: "PostgreSQL cannot write there",
   state: "guacamole cannot change PostgreSQL's configuration there",
-  member: "guacamole stops on that host once its reserved space is used up, and a failover needs a majority of the members",
+  member:
+    "guacamole stops on that host once its reserved space is used up, and a failover needs a majority of the members",
   backups: "backups fail",
 };
 

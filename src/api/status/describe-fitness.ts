@@ -19,7 +19,8 @@ const HINTS: Readonly<
 > = {
   memory: (name) =>
     `${byItself(name)}. Something deletes PostgreSQL's files in /dev/shm: 'guacamole doctor' on that host checks whether it is systemd's RemoveIPC.`,
-  socket: (name) => `${byItself(name)}. Exclude [postgres] socket-dir from programs that clean up temporary files.`,
+  socket: (name) =>
+    `${byItself(name)}. Exclude [postgres] socket-dir from programs that clean up temporary files.`,
   "socket-directory": () =>
     "Create that directory, owned by PostgreSQL's user. guacamole then restarts PostgreSQL or fails over.",
   fault: (name, snapshot, id) =>

@@ -53,15 +53,10 @@ const PANELS: readonly Panel[] = [
   stat("Writes", "Commits are accepted and acknowledged.", seen("guacamole_cluster_writable"), {
     defaults: words("not accepted", "accepted", "red"),
   }),
-  stat(
-    "Primary",
-    "The member that is the primary.",
-    `${seen("guacamole_member_primary", "member")} == 1`,
-    {
-      legend: "{{member}}",
-      options: { textMode: "name" },
-    },
-  ),
+  stat("Primary", "The member that is the primary.", `${seen("guacamole_member_primary", "member")} == 1`, {
+    legend: "{{member}}",
+    options: { textMode: "name" },
+  }),
   stat(
     "Failover",
     "Writes would resume automatically after the loss of the primary's host.",

@@ -16,7 +16,8 @@ export function notifyCommand(ports: CliPorts) {
     .addCommand(testCommand(ports));
 }
 
-const NOT_YET = "Until the upgrade is finished ('guacamole upgrade'), only the loss of the quorum is notified.\n";
+const NOT_YET =
+  "Until the upgrade is finished ('guacamole upgrade'), only the loss of the quorum is notified.\n";
 
 function testCommand(ports: CliPorts) {
   return clientCommand("test")

@@ -59,7 +59,9 @@ export function dsnCommand(ports: CliPorts) {
       const [dsn, needed] = [connectionString(cluster, asked), driverOptions(asked)];
       printResult(ports, options.output, { dsn, ...(needed && { options: needed }) }, () => `${dsn}\n`);
       if (needed !== null)
-        ports.terminal.err(`Also pass these options to the driver, which cannot read them from the string: ${needed}\n`);
+        ports.terminal.err(
+          `Also pass these options to the driver, which cannot read them from the string: ${needed}\n`,
+        );
       const stopped = options.address === undefined ? STOPPED_BY_DEAD_HOST[options.format] : undefined;
       if (stopped !== undefined)
         ports.terminal.err(

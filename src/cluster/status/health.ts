@@ -169,7 +169,8 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view.isUnknown === true) return no("the data directory was replaced or restored manually");
   if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
   const wanted = query.get("replication_state");
-  if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state is not the requested one");
+  if (wanted !== null && standby.walReceiver?.status !== wanted)
+    return no("the replication state is not the requested one");
   const tags = tagVerdict(view, query);
   if (!tags.isOk) return tags;
   return lagVerdict(view, query.get("lag"), "replayed");
@@ -286,8 +287,7 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
-  if (pooler === "read-only")
-    return no("this is a standby cluster, so its poolers serve only reads");
+  if (pooler === "read-only") return no("this is a standby cluster, so its poolers serve only reads");
   // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
   const draining = query.get("drain") === "404" ? ({ status: 404 } as const) : {};
   if (view.poolerClosedFor === "ending") return { ...no(WHY_CLOSED.ending), ...draining };

@@ -43,7 +43,8 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
   const ofPostgres =
     (read: (postgres: PostgresConfig, signal: AbortSignal) => Promise<Content>): Source =>
     async (signal) => {
-      if (config === null) throw new Error("the host's guacamole.toml is not valid: 'guacamole doctor' says why");
+      if (config === null)
+        throw new Error("the host's guacamole.toml is not valid: 'guacamole doctor' says why");
       return config.postgres === null ? WITNESS : read(config.postgres, signal);
     };
   const ofPooler = (read: (paths: StatePaths) => Promise<Content>): Source =>

@@ -143,6 +143,10 @@ function otherVersion(name: string, recorded: string | null, actual: string | nu
   if (recorded === null || actual === recorded) return [];
   const what = name === "" ? "its collation" : `the collation ${name}`;
   return [
-    { kind: "version", name, why: `${what} has version ${actual ?? "none"} on this host, but the database recorded version ${recorded}` },
+    {
+      kind: "version",
+      name,
+      why: `${what} has version ${actual ?? "none"} on this host, but the database recorded version ${recorded}`,
+    },
   ];
 }

@@ -143,7 +143,9 @@ export class HealthResponder {
       if (this.#ports.length === 0) this.#open();
       return;
     }
-    this.#options.log.info("supervisor.health.lets-go", { why: "the member's new release cannot share its ports" });
+    this.#options.log.info("supervisor.health.lets-go", {
+      why: "the member's new release cannot share its ports",
+    });
     this.#close();
     this.#place = null;
   }
@@ -199,7 +201,11 @@ export class HealthResponder {
         told?.view == null
           ? null
           : viewAlone(told.view, { ...(await this.#options.known(told.server, isForeign)), silentMs });
-      const verdict = check(view, searchParams, "the member process is not responding; its supervisor sent this answer");
+      const verdict = check(
+        view,
+        searchParams,
+        "the member process is not responding; its supervisor sent this answer",
+      );
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status, headers });
       return Response.json({ ...told?.body, reason: verdict.reason }, { status, headers });

@@ -68,7 +68,11 @@ function postgresAlone(
     return { ...told, existing: { ...existing, serves: known.existingServes() } };
   }
   if (told.kind !== "primary" && told.kind !== "standby") return told;
-  if (!known.isSameServer) return { kind: "unresponsive", detail: "PostgreSQL has stopped, and the member process is not responding" };
+  if (!known.isSameServer)
+    return {
+      kind: "unresponsive",
+      detail: "PostgreSQL has stopped, and the member process is not responding",
+    };
   if (told.kind === "standby")
     return known.hasStandbySignal ? told : { kind: "starting", detail: "it is being promoted" };
   const unknown = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
@@ -77,7 +81,9 @@ function postgresAlone(
   if (reignsUnderLease(state) && known.leasedEpoch !== reign?.epoch) return unknown("its lease is over");
   const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;
   if (reign?.cohort.k === 0 && !reignsUnderLease(state) && hasOthers && known.silentMs > UNWITNESSED_MS_MAX)
-    return unknown("the member process has not responded for a long time, and no standby confirms that this is still the primary");
+    return unknown(
+      "the member process has not responded for a long time, and no standby confirms that this is still the primary",
+    );
   const withinMs = hostMs + BACKOFF_MS;
   const standbys = told.standbys.filter(({ pid }) => pid !== undefined && known.isSending(pid, withinMs));
   return { ...told, standbys };

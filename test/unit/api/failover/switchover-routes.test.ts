@@ -196,9 +196,9 @@ describe("a preferred zone", () => {
   const set = (fake: Fake, body: unknown) => ask(fake, "PATCH", body, OPERATOR, undefined, "/v1/topology");
   const detailOf = async (answer: Promise<Response>) => (await read<ProblemDocument>(answer)).detail;
   const warningsOf = async (fake: Fake) =>
-    (await read<ClusterDocument>(ask(fake, "GET", undefined, VIEWER, undefined, "/v1/cluster"))).warnings.filter(
-      ({ code }) => code.includes("zone"),
-    );
+    (
+      await read<ClusterDocument>(ask(fake, "GET", undefined, VIEWER, undefined, "/v1/cluster"))
+    ).warnings.filter(({ code }) => code.includes("zone"));
 
   test("is set and removed with its return, and needs a member there and feature level 6", async () => {
     const fake = zoned();
