@@ -4,7 +4,9 @@ import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { BEGINS_AFTER_MS } from "../../decision/monitoring/decide-warnings.ts";
+import { type OwnMember, snapshotOf } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -17,12 +19,14 @@ export interface EventLogOptions extends OwnMember {
     event: StoredEvent,
   ) => LogLine;
   readonly linesOfChange: (state: ClusterState, record: FailoverRecord) => Record<Part, LogLine | null>;
+  readonly lineOfLostMajority: (snapshot: ClusterSnapshot) => LogLine;
 }
 
 /** These parts of a change of the primary reach the cluster state after the promotion, and without an event. */
 type Part = "downtime" | "losses";
 
 const EVENTS_AT_ONCE = 500;
+const LEADERLESS_MS = 1_000;
 
 export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   readonly name = "event-log";
@@ -34,6 +38,8 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   #isInPast = this.#lastId === 0;
   /** The parts that are not logged yet, each after the epoch of its new primary. */
   readonly #awaited = new Set<string>();
+  /** Since when this member has no Raft leader, and whether the log says so. */
+  #leaderless: { readonly sinceMs: number; isLogged: boolean } | null = null;
 
   async turn(): Promise<Pause> {
     const { consensus, selfId, lineOfEvent, linesOfChange } = this.options;
@@ -57,7 +63,24 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
         if (isKnown[part] && this.#awaited.delete(`${record.nextEpoch} ${part}`))
           this.#log(linesOfChange(state, record)[part], record.atMs);
     }
-    return { until: () => consensus.appliedIndex !== appliedIndex };
+    this.#logLostMajority();
+    if (this.#leaderless !== null) return LEADERLESS_MS;
+    return { until: () => consensus.appliedIndex !== appliedIndex || consensus.raft.leaderId === null };
+  }
+
+  /** Without a majority no event can be recorded, so each member logs that by itself. */
+  #logLostMajority(): void {
+    const { consensus, clock, log, lineOfLostMajority } = this.options;
+    if (consensus.raft.leaderId !== null) {
+      if (this.#leaderless?.isLogged === true)
+        log.info("cluster.majority-back", { text: "This member reaches a majority of the members again." });
+      this.#leaderless = null;
+      return;
+    }
+    this.#leaderless ??= { sinceMs: clock.nowMs(), isLogged: false };
+    if (this.#leaderless.isLogged || clock.nowMs() - this.#leaderless.sinceMs < BEGINS_AFTER_MS) return;
+    this.#leaderless.isLogged = true;
+    this.#log(lineOfLostMajority(snapshotOf(this.options)), clock.wallMs());
   }
 
   /** A member that was down gets the events of that time when it is back, and they must not read as news. */

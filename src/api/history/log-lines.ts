@@ -3,11 +3,15 @@
 import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { describeFailover } from "../failover/failover-routes.ts";
 import { renderLost, renderPause } from "../failover/failover-steps.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { notificationOf } from "../monitoring/notification.ts";
 import { isFailover } from "../status/describe-recent-failover.ts";
+import { describeService } from "../status/describe-service.ts";
+import { describeLostMajority } from "../status/warnings.ts";
 
 /** These events need attention, although no notification is sent for them by default. */
 const TROUBLING = /^(site\.(halted|reclaimed|refusing)|config\.drift|replay\.freed|pooler\.deallocate)/;
@@ -20,6 +24,13 @@ export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: S
   const isCalm = severity === "info" && !TROUBLING.test(name);
   const level = isCalm ? "info" : severity === "critical" && name === "warning.begun" ? "error" : "warn";
   return { level, event: "cluster.event", text: message, hint: hint ?? undefined, name };
+}
+
+/** The line begins with whether the cluster still accepts writes. */
+export function lineOfLostMajority(snapshot: ClusterSnapshot): LogLine {
+  const { text, hint } = leaderlessWarning(snapshot, describeLostMajority(snapshot));
+  const texts = [...describeService(snapshot, true).map((each) => each.text), text];
+  return { level: "error", event: "cluster.majority-lost", text: texts.join(" "), hint };
 }
 
 /** One line tells the cause and the downtime. The other tells what was lost besides commits, and is null if nothing was. */

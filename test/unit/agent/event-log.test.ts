@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { EventLog } from "../../../src/agent/history/event-log.ts";
-import { lineOfEvent, linesOfChange } from "../../../src/api/history/log-lines.ts";
+import * as logLines from "../../../src/api/history/log-lines.ts";
 import type { Epoch } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { FailoverRecord } from "../../../src/cluster/state.ts";
@@ -39,7 +39,7 @@ function started(clock: CountingClock, eventIdAtStart: number, record: FailoverR
   const at = (level: string) => (event: string, fields?: LogFields) =>
     void lines.push({ level, event, ...fields });
   const log = { error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") };
-  const loop = new EventLog({ ...cluster.watcher("m3"), log, eventIdAtStart, lineOfEvent, linesOfChange });
+  const loop = new EventLog({ ...cluster.watcher("m3"), log, eventIdAtStart, ...logLines });
   /** The lines of one turn. */
   const turn = async (now = record) => {
     cluster.state = { ...cluster.state, failovers: [now] };
@@ -77,5 +77,18 @@ test.each([
     fields: { by: "ann", reason: "x" },
   });
   expect(await turn()).toMatchObject([{ level: "warn", name: "failover.paused" }]);
+  expect(await turn()).toEqual([]);
+});
+
+test("a lost majority is logged once when it has lasted, and so is its return", async () => {
+  using clock = new CountingClock(NOW_MS);
+  const { cluster, turn } = started(clock, 2, WRITABLE);
+  cluster.leader = null;
+  expect(await turn()).toEqual([]);
+  await clock.pass(10_000);
+  expect(await turn()).toMatchObject([{ level: "error", event: "cluster.majority-lost" }]);
+  expect(await turn()).toEqual([]);
+  cluster.leader = "m2";
+  expect(await turn()).toMatchObject([{ level: "info", event: "cluster.majority-back" }]);
   expect(await turn()).toEqual([]);
 });
