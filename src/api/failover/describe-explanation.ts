@@ -15,6 +15,7 @@ import {
 } from "../../decision/cluster-snapshot.ts";
 import { unguardedLoss } from "../../decision/failover/choose-successor.ts";
 import { type ExplainedLoss, explain, REPLAY_TOLD_MS } from "../../decision/failover/explain.ts";
+import { lacksStandbys } from "../../decision/failover/failover-readiness.ts";
 import { REASONS } from "../../decision/reasons.ts";
 import { wayOutOf } from "../../decision/ways-out.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
@@ -88,7 +89,9 @@ export function describeExplanation(
 }
 
 function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  const explained = withUnguarded(snapshot, explain(snapshot, lostIds));
+  const usual = withUnguarded(snapshot, explain(snapshot, lostIds));
+  const isBlocked = lostIds.length > 0 && lacksStandbys(snapshot, usual.cohort, lostIds);
+  const explained = isBlocked ? { ...usual, writableAfterMs: null } : usual;
   const { isWritable, reason } = writability(snapshot);
   const { reign, switchover } = snapshot.state;
   if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
@@ -130,6 +133,8 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
     case "failover": {
       const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
       const lost = loss === null ? "no acknowledged commit is lost" : loss;
+      if (writableAfterMs === null)
+        return `${name} takes over, but its commits are blocked until another standby is streaming; ${lost}.`;
       const isDecided = snapshot.state.reign?.fence != null;
       const waited = isDecided
         ? ""
@@ -140,7 +145,7 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
           const role = each.memberId === successorId ? "" : ", which must acknowledge commits,";
           return ` ${memberName(snapshot.state, each.memberId)}${role} ${wordForecast(each)}.`;
         });
-      return `${name} takes over; writes stop for about ${renderDuration(writableAfterMs ?? 0)}; ${lost}.${waited}${replays.join("")}`;
+      return `${name} takes over; writes stop for about ${renderDuration(writableAfterMs)}; ${lost}.${waited}${replays.join("")}`;
     }
   }
 }

@@ -132,7 +132,10 @@ export const ExplanationSchema = t.Object(
       }),
     ),
     writableAfterMs: orNull(
-      t.Number({ description: "The downtime (RTO): from the loss to the first acknowledged commit" }),
+      t.Number({
+        description:
+          "The downtime (RTO): from the loss to the first acknowledged commit. Null: writes do not resume by themselves",
+      }),
     ),
     replay: t.Optional(
       t.Array(

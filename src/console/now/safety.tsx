@@ -45,8 +45,8 @@ function IfLost({ cluster, primary }: Props) {
   const { tone, words } = outcomeOf(read.value);
   return (
     <Tile label={label} value={<Status tone={tone}>{words}</Status>}>
-      {outcome === "failover"
-        ? `In about ${((writableAfterMs ?? 0) / 1_000).toFixed(1)} s. ${sentence(loss ?? "no acknowledged commit is lost")}`
+      {outcome === "failover" && writableAfterMs !== null
+        ? `In about ${(writableAfterMs / 1_000).toFixed(1)} s. ${sentence(loss ?? "no acknowledged commit is lost")}`
         : reasonText}
     </Tile>
   );

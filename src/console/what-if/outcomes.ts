@@ -6,12 +6,20 @@ import { awaitedOf } from "../parts/durability.ts";
 import type { Tone } from "../parts/words.ts";
 
 /** The outcome of a loss, in a few words. */
-export function outcomeOf({ outcome, successor, loss, isMajorityLeft }: ExplanationDocument): {
+export function outcomeOf({
+  outcome,
+  successor,
+  loss,
+  isMajorityLeft,
+  writableAfterMs,
+}: ExplanationDocument): {
   readonly tone: Tone;
   readonly words: string;
 } {
   switch (outcome) {
     case "failover":
+      if (writableAfterMs === null)
+        return { tone: "bad", words: `${successor} takes over, but commits wait` };
       return { tone: loss === null ? "good" : "warn", words: `${successor ?? "Another member"} takes over` };
     case "goes-on":
       return { tone: isMajorityLeft ? "good" : "warn", words: "Writes continue" };

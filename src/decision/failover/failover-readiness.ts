@@ -1,6 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
-import { memberName } from "../../cluster/state.ts";
+import { type Cohort, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { REASONS } from "../reasons.ts";
 import { explain } from "./explain.ts";
@@ -28,23 +28,33 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
     const after = `If the primary ${memberName(state, reign.primaryId)} is lost, no standby is promoted. ${why}`;
     return { isPossible: false, reason: detail === null ? after : `${after} (${detail})` };
   }
-  const isStuck = (id: MemberId) => statusOf(snapshot, id)?.checks?.isReplayStuck === true;
-  if (isStuck(successorId))
+  if (isStuck(snapshot, successorId))
     return {
       isPossible: false,
       reason: `${memberName(state, successorId)} would be chosen for promotion, but its WAL replay is stuck.`,
     };
-  if (cohort === null || cohort.k === 0 || mayDegrade(state.spec)) return { isPossible: true, reason: null };
-  const left = cohort.standbyIds.filter(
-    (id) =>
-      id !== reign.primaryId &&
-      !isUnreachable(snapshot, id) &&
-      !isStuck(id) &&
-      statusOf(snapshot, id)?.postgres.kind === "standby",
-  );
-  if (left.length >= cohort.k) return { isPossible: true, reason: null };
+  if (!lacksStandbys(snapshot, cohort, [reign.primaryId])) return { isPossible: true, reason: null };
   return {
     isPossible: false,
     reason: `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`,
   };
+}
+
+/** Whether a successor's commits would wait, because too few of its synchronous standbys run once these members are lost. */
+export function lacksStandbys(
+  snapshot: ClusterSnapshot,
+  cohort: Cohort | null,
+  lostIds: readonly MemberId[],
+): boolean {
+  if (cohort === null || mayDegrade(snapshot.state.spec)) return false;
+  const runs = (id: MemberId) =>
+    !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === "standby";
+  return (
+    cohort.standbyIds.filter((id) => !lostIds.includes(id) && runs(id) && !isStuck(snapshot, id)).length <
+    cohort.k
+  );
+}
+
+function isStuck(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  return statusOf(snapshot, id)?.checks?.isReplayStuck === true;
 }

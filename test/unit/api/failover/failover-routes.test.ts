@@ -21,8 +21,10 @@ import {
   observed,
   PRIMARY,
   read,
+  reignOf,
   request,
   STANDBY,
+  stateOf,
   statusOf,
   VIEWER,
 } from "../fixture.ts";
@@ -206,6 +208,19 @@ describe("GET /v1/explain", () => {
     const explained = await read<ExplanationDocument>(await ask(living(), "GET", "/v1/explain?lost=m2,m3"));
     expect(explained.outcome).toBe("commits-wait");
     expect(explained.wayOut).toStartWith(wording("start-members-until-more"));
+  });
+
+  test("promises no downtime where the successor would have no synchronous standby", async () => {
+    const fake = living();
+    const lost = async () => read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain?lost=m1"));
+    const stands = (id: typeof M2, postgres: Parameters<typeof statusOf>[1]) =>
+      fake.observations.set(id, observed(statusOf(id, postgres)));
+    fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
+    stands(M2, STANDBY);
+    stands(M3, STANDBY);
+    expect(await lost()).toMatchObject({ outcome: "failover", writableAfterMs: expect.any(Number) });
+    stands(M3, { kind: "starting", detail: "it fails" });
+    expect(await lost()).toMatchObject({ outcome: "failover", successor: "m2", writableAfterMs: null });
   });
 
   test("answers for members and zones, and names unknown ones", async () => {
