@@ -146,7 +146,7 @@ export const REASONS = {
   "switchover-target-lost": "The target of the switchover can no longer take over.",
   "break-glass-over": "Break-glass access has expired.",
   "cohort-growing": "A standby is streaming, and is added to the synchronous standbys.",
-  "cohort-shrinking": "A synchronous standby is lost: commits no longer wait for it.",
+  "cohort-shrinking": "A synchronous standby is down, so commits wait for the remaining ones.",
   "cohort-replacing": "A synchronous standby is replaced: its supervisor or its disk hangs.",
   "cohort-strengthening": "Enough standbys are streaming, so each commit now waits for more of them.",
   "cohort-easing": "Commits wait for fewer standbys, as configured.",

@@ -76,7 +76,7 @@ export function reachableCommand(
   chmodSync(copy, 0o755);
   if (succeedsAs(user, [copy, ...rest, "version"])) return [copy, ...rest];
   throw new Error(
-    `the user '${user.name}', who runs PostgreSQL, can run neither ${program} nor a copy of it in ${place}: ` +
+    `PostgreSQL's user '${user.name}' cannot run ${program}, even from a copy in ${place}: ` +
       "put it where all users can run programs, or set TMPDIR to such a directory",
   );
 }
@@ -113,7 +113,7 @@ export function reachablePgBouncer(user: PostgresUser, program: string, place: s
   openToOthers(dirname(copy));
   if (succeedsAs(user, [copy, "--version"])) return copy;
   throw new Error(
-    `the user '${user.name}', who runs PostgreSQL, can run neither ${program} nor a copy of it in ${place}: ` +
+    `PostgreSQL's user '${user.name}' cannot run ${program}, even from a copy in ${place}: ` +
       "install PgBouncer with the system's package manager, or set TMPDIR to where all users can run programs",
   );
 }

@@ -47,7 +47,7 @@ export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocum
   if (timeline < status.postgres.timeline) return [];
   const isHistory = wal.endsWith(".history");
   const files = isHistory ? "all files" : `${wal} and all later segments`;
-  const move = `move ${files} whose names begin with ${wal.slice(0, 8)} out of the archive.`;
+  const move = `move ${files} whose names begin with ${wal.slice(0, 8)} out of the archive, and keep them.`;
   const warning = (text: string, hint: string) => [{ code: "archive-differs" as const, text, hint }];
   if (timeline > status.postgres.timeline)
     return warning(
@@ -57,7 +57,7 @@ export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocum
   if (wal === suspected)
     return warning(
       `The history file of timeline ${timeline} cannot be archived. A server that was promoted earlier may have used the same timeline number.`,
-      `If the archive has ${wal} already, ${move} The primary then archives its own files.`,
+      `Read the error in PostgreSQL's log first. Only if the archive has ${wal} already, ${move} The primary then archives its own files.`,
     );
   return warning(
     `Archiving is stuck, because the archive already has a different file named ${wal}. A server that was promoted earlier also used timeline ${timeline}, or the file is incomplete. A restore cannot replay correctly past that file.`,

@@ -96,7 +96,7 @@ export async function validateRules(
     status: 503,
     code: "hba-untried",
     detail: `No PostgreSQL could check the rules (${tried.map(({ member, detail }) => `${member}: ${detail}`).join("; ")}). Nothing was changed.`,
-    hint: "Try again once a member with PostgreSQL is up: 'guacamole status' shows them.",
+    hint: "Try again when PostgreSQL runs on at least one member: see 'guacamole status'.",
     headers: { "retry-after": "1" },
   });
 }

@@ -43,7 +43,7 @@ export const EVENT_SENTENCES: Sentences = {
   "site.offer-refused": ({ site }) =>
     `The site ${site} has refused the site switchover: this site stays primary.`,
   "site.reclaimed": ({ site }) =>
-    `This site is the primary site again, without an answer from ${site}, which may accept writes too (split brain).`,
+    `An operator has made this site primary again, although ${site} did not answer. That site may accept writes too (split brain).`,
   "site.gave-way": ({ site, isPlanned }) =>
     isPlanned
       ? `The site ${site} is the primary site now, and this site is its standby cluster.`

@@ -21,15 +21,18 @@ export function describeRecentFailover(
   const { number, from, to, atMs, reason, loss, lost } = record;
   const what =
     to === from ? `Restart of the primary ${from}` : `Failover from ${from}${to === null ? "" : ` to ${to}`}`;
+  const last = failovers.at(-1);
   const downtimeMs = pauseOf(failovers, record);
   const { count = 0, first = [] } = lost?.emptied ?? {};
   const more = count > first.length ? `, and ${count - first.length} more` : "";
   const sentences = [
     `${what} at ${toSecond(atMs)}${to === null ? ", not finished" : ""}.`,
-    isReason(reason) && `Cause: ${REASONS[reason]}`,
+    isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
-    count > 0 && `It emptied the unlogged tables ${first.join(", ")}${more}.`,
+    loss === null && to !== null && "No synchronous commit was lost.",
+    count > 0 && `These unlogged tables were emptied: ${first.join(", ")}${more}.`,
+    last?.to != null && last.to !== to && `Since then ${last.to} has become primary by a planned change.`,
   ];
   return { number, at: toInstant(atMs), text: sentences.filter(Boolean).join(" ") };
 }

@@ -163,7 +163,7 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "majority-lost",
-      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It looks for ${known}.${cause}`,
+      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It tries the Raft ports of ${known}.${cause}`,
       hint: `${namesBeforeMajority(snapshot)}${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
@@ -474,7 +474,7 @@ function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   const how =
     isStalled === true
       ? "has waited for minutes (the command hangs, is empty or is not found)"
-      : "was refused";
+      : "was not archived, because archive_command failed";
   const last =
     lastTakenAt === null
       ? "nothing was archived yet"
@@ -482,7 +482,7 @@ function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "archive-failing",
-      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${how}, and ${last}. Until that is repaired, WAL fills its disk.`,
+      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${how}; ${last}. Until that is repaired, WAL fills its disk.`,
       hint: `The error is in ${logPathOf(snapshot, reign.primaryId)} on that host. 'guacamole config show archive_command' shows the command.`,
     },
   ];

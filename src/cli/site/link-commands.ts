@@ -60,7 +60,7 @@ function followCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.usage,
           "The link token is missing.",
-          "'guacamole site link' on the primary site prints the whole command.",
+          "Run 'guacamole site link' on the primary site. It creates a token, and prints the command to run here.",
         );
       const client = await openClient(ports, options);
       const body = { address: parseEndpoint(address).replace("https://", ""), token };

@@ -53,7 +53,7 @@ export function notKept(
       ? []
       : [
           ...all("the logical slots", namesOf(primary)),
-          ...all("the positions of the subscriptions", primary.subscriptions),
+          ...all("the replication progress of the subscriptions", primary.subscriptions),
         ]),
     ...all("the standbys' own logical slots", standbys.flatMap(namesOf)),
     ...all("the physical slots", undeclared),

@@ -311,7 +311,7 @@ export const WARNINGS = {
   ),
   "tokens-recovered": warning(
     "`recover from-backup` has restored API tokens, which work even if they were revoked after the backup.",
-    "`guacamole status` lists them. Revoke those that should not work, and run `guacamole confirm recovered-tokens`.",
+    "`guacamole status` lists these tokens. Revoke those that should not work, and run `guacamole confirm recovered-tokens`.",
   ),
   "retention-paused": warning(
     "Retention has been suspended since `recover from-backup`, so the backup and WAL storage is filling up.",

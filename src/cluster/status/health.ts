@@ -183,7 +183,7 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
 function lagVerdict(view: HealthView, text: string | null, kind: "received" | "replayed"): Verdict {
   if (text === null) return yes("a running standby");
   const size = parseByteSize(text);
-  if (!size.ok) return no("the parameter lag is not a size (1048576, 16kB, 10MB are)");
+  if (!size.ok) return no("'lag' in the URL must be a size, such as 1048576, 16kB or 10MB");
   const standby = postgresOf(view);
   if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const { receivedLsn, replayedLsn } = standby;

@@ -46,7 +46,7 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
               subject: `role ${LINK_ROLE}`,
               before: "lets a second site stream",
               after: "dropped, and its sessions end",
-              why: "it is left from an earlier site link, and this cluster is not linked",
+              why: "a former standby cluster used this role, and this cluster has none",
             },
           ]
         : []),

@@ -21,7 +21,8 @@ export async function sealForBackup(
     const { path } = await consensus.backup();
     const snapshot = await readFile(path).finally(() => rm(path, { force: true }));
     const state = await sealState({ snapshot, sealedAtMs }, publicKeys);
-    if (state.text.length > SEALED_CHARACTERS_MAX) throw new Error("the cluster state is too large");
+    if (state.text.length > SEALED_CHARACTERS_MAX)
+      throw new Error("guacamole's own state is too large to go into a backup");
     return { state };
   } catch (error) {
     log.error("backup.state-left-out", { why: messageOf(error) });

@@ -17,6 +17,6 @@ export async function holdForService(config: KubernetesConfig): Promise<Hold | n
       : but(`the Service ${primaryService} may belong to an earlier cluster: ${found.error.why}`);
   if (readSlice(found.value).stamp === null) return null;
   return but(
-    `the Service ${primaryService} belonged to an earlier cluster: start a pod that has its data, or allow a new, empty cluster with '${forgetCommand(config, found.value)}'`,
+    `the Service ${primaryService} belonged to an earlier cluster of PostgreSQL servers: start a pod that has their data, or allow a new, empty cluster with '${forgetCommand(config, found.value)}'`,
   );
 }

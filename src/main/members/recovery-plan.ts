@@ -60,7 +60,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
       ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
       ...(before.featureLevel === after.featureLevel
         ? []
-        : ["the option to downgrade guacamole: hosts that join need this release"]),
+        : ["the option to downgrade guacamole: the recovery finishes the upgrade to this release"]),
     ],
     elsewhere: lost.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;

@@ -51,10 +51,10 @@ export function whyBusy({
   upgrade,
   busy,
 }: SupervisorReport): string | null {
-  if (busy != null) return `it is replaced once this is done: ${busy}`;
+  if (busy != null) return `the supervisor is replaced after this work: ${busy}`;
   // Releases before 0.5.0 report only these two.
   if (upgrade?.state === "working") return "it is replaced once its step of the major upgrade is done";
-  if (work !== null) return `it is replaced once this is done: ${work.kind}`;
+  if (work !== null) return `the supervisor is replaced after this work: ${work.kind}`;
   if (postmaster?.isPromoted === true && hasStandbySignal === true)
     return "it is replaced once PostgreSQL is promoted";
   return null;
@@ -128,7 +128,7 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
       throw new Error(`guacamole on disk is still release ${release}: restart the member`);
     const untold = seen.look.busy === undefined ? untoldJob(options) : null;
     // At once: a backup that has just ended is known only to the old supervisor, until the leader has asked.
-    if (untold !== null) throw new Error(`it is replaced once this is done: ${untold}`);
+    if (untold !== null) throw new Error(`the supervisor is replaced after this work: ${untold}`);
     const why = whyBusy(seen.look) ?? whyLeaseIsShort(options);
     if (why === null) return seen.look;
     if (clock.nowMs() > untilMs) throw new Error(why);
