@@ -17,7 +17,7 @@ import { unavailable } from "./socket/refused.ts";
 /** The reason in the signal of a job whose operation was cancelled. */
 export const CANCELLED = new Error("it was cancelled");
 export const INTERRUPTED = new Error(
-  "it was interrupted: the supervisor or its host was stopped. Start it again",
+  "it was interrupted: the supervisor or its host was stopped. Begin it again",
 );
 /** Within the deadline of a request for a restore. */
 const GIVES_WAY_MS_MAX = 40_000;

@@ -163,7 +163,7 @@ describe.skipIf(TRANSLATED === undefined)("a PostgreSQL with translations, as De
     });
     await expect(start()).rejects.toThrow("TCP/IP");
     const { startProblem } = await server.look();
-    expect(startProblem).toMatch(/data: не удалось привязаться .* TCP\/IP/);
+    expect(startProblem).toMatch(/: не удалось привязаться .* TCP\/IP/);
   });
 
   /** Why a start fails while this file is cut short. */

@@ -474,7 +474,7 @@ function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   const how =
     isStalled === true
       ? "has waited for minutes (the command hangs, is empty or is not found)"
-      : "was not archived, because archive_command failed";
+      : "was rejected by archive_command or archive_library";
   const last =
     lastTakenAt === null
       ? "nothing was archived yet"

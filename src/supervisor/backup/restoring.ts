@@ -101,7 +101,7 @@ export class Restoring {
     killServersIn([restoreDirectory]);
     // What somebody brought here nobody can begin again.
     if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
-    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; start it again" });
+    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
   }
 
   /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
@@ -212,7 +212,7 @@ export class Restoring {
     const over = {
       phase: "failed",
       problem:
-        "the cluster continued without the restored data, and cloned this member. Begin the restore again",
+        "the cluster went on without the restored data, and cloned this member. Begin the restore again",
     } as const;
     const { takenTimeline, walDirectory, output, ...report } = this.#kept;
     return { ...report, ...(isPassedOver ? over : {}), keptIn };
