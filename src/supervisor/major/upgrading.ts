@@ -93,7 +93,7 @@ export class Upgrading {
     else
       this.#job.saveResult({
         ...kept,
-        report: { ...kept.report, state: "failed", problem: "the supervisor on this host was stopped" },
+        report: { ...kept.report, state: "failed", problem: "its supervisor was ended" },
       });
   }
 
