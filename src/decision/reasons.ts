@@ -88,6 +88,8 @@ export const REASONS = {
   "primary-shutting-down": "The primary is shutting down, and no other member could take over.",
   "primary-ended": "The primary was stopped for its host's shutdown, and no other member could take over.",
   "primary-awaited": "After a clean shutdown of the members, the failover waits for their primary to start.",
+  "primary-set-back":
+    "The primary's data is an older copy, such as a snapshot. The failover waits for standbys that are down, which may have the only copy of later commits.",
   "resume-comparing":
     "The primary was shut down cleanly. It starts again once the standbys have reported their WAL positions.",
   "primary-resuming": "The primary was shut down cleanly, and starts again with its unlogged tables intact.",
@@ -127,7 +129,7 @@ export const REASONS = {
   "restored-data-missing":
     "No reachable member has the restored data, and the cluster has already switched away from the data from before the restore.",
   "waiting-for-pledges":
-    "Too few standbys have confirmed that they stopped receiving WAL from the old primary, so a promotion could lose commits.",
+    "Too few standbys have confirmed that they stopped receiving WAL from the old primary, so the promotion waits.",
   "successor-checking-wal":
     "WAL files had disappeared from the old primary's pg_wal, so a standby must replay that part of the WAL before it is promoted.",
   "confirmed-wal-damaged":

@@ -84,6 +84,8 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
     postgres.systemIdentifier === view.state.systemIdentifier &&
     postgres.timeline === reign.lineage?.timeline;
   if (status.reason !== "ended-cleanly" || !isOfEpoch) return null;
+  const awaited = hasRunSince(reign, postgres.checkpointLsn) ? awaitStandbys(view, reign, status) : null;
+  if (awaited !== null) return awaited;
   if (status.ending !== undefined)
     return hasSuccessor(view, reign) ? null : hold("primary-ended", memberName(view.state, reign.primaryId));
   // Whoever stops the server beside its running member does not want it back at once.
@@ -107,8 +109,7 @@ function allow(
   // After a crash that looks like a clean end beyond all standbys. They would be cloned, and lose the commits that only they have.
   if (status.reach?.isReset === true && standbysOf(view, reign).length > 0)
     return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
-  if (resume !== undefined && (fromLsn < resume.fromLsn || (fromLsn === resume.fromLsn && resume.isUsed)))
-    return "it has run again since that shutdown";
+  if (hasRunSince(reign, fromLsn)) return "it has run again since that shutdown";
   const endLsn = Math.max(fromLsn, status.reach?.wholeLsn ?? fromLsn) as Lsn;
   const further = dataMembers(view.state).find(
     ({ id }) => id !== reign.primaryId && isBeyond(view.observations.get(id)?.status, status, reign, endLsn),
@@ -128,6 +129,25 @@ function allow(
   if (unknown.length > 0 && view.nowMs < untilMs) return hold("resume-comparing", names, untilMs);
   if (unknown.length > 0 && isRepeated) return `it may have run again since, and ${names} cannot tell`;
   return propose({ kind: "allow-resume", epoch, fromLsn, bootId: status.bootId }, "primary-resuming");
+}
+
+function hasRunSince({ resume }: Reign, stopLsn: Lsn): boolean {
+  return resume !== undefined && (stopLsn < resume.fromLsn || (stopLsn === resume.fromLsn && resume.isUsed));
+}
+
+/**
+ * The primary's data is a snapshot, but a failover would count its pledge like that of the real data. Together with one standby that
+ * lags, it would make a quorum that lacks the commits of a standby that is off. So the epoch ends only when every synchronous standby is
+ * heard. An asynchronous one gets the heartbeat timeout.
+ */
+function awaitStandbys(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
+  const away = standbysOf(view, reign).filter(({ id }) => statusIfHeard(view, id) === undefined);
+  const names = away.map(({ name }) => name).join(", ");
+  const isNeeded = ({ id }: Member) =>
+    rulesOf(reign).some(({ k, standbyIds }) => k > 0 && standbyIds.includes(id));
+  if (away.some(isNeeded)) return hold("primary-set-back", names);
+  const untilMs = downSinceMs(view, reign, status) + view.state.spec.timing.suspectMs;
+  return away.length > 0 && view.nowMs < untilMs ? hold("primary-set-back", names, untilMs) : null;
 }
 
 /** Also by the files of a server that does not run. */

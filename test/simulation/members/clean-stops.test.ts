@@ -101,3 +101,29 @@ test("F22 notices a leader that lets a snapshot write on", () => {
   settle(life);
   expect(() => endings["is not followed into a snapshot of that end"](life)).toThrow(/F22.*has more WAL/);
 });
+
+test("F1: a snapshot of a clean end and a standby that lags do not go on without the standby that has the commits", () => {
+  const life = new Simulation(3, 3, "none", "clean-stops");
+  settle(life);
+  const { epoch, primary, all, others } = partsOf(life);
+  const [ahead, behind] = [defined(others[0], "it has two"), defined(others[1], "it has two")];
+  expect(life.world.latest.reign?.cohort.k).toBe(1);
+  life.cleanStops.shutDown(all);
+  const snapshot = primary.supervisor.volume();
+  const { length } = primary.postgres.wal;
+  life.cleanStops.boot([primary, ahead]);
+  until(life, "written on", () => ahead.postgres.wal.length > length + 5);
+  for (const host of [primary, ahead]) losePower(host);
+  primary.supervisor.mount(snapshot);
+  primary.supervisor.otherVolume = "unnoticed";
+  life.cleanStops.boot([primary, behind]);
+  const untilMs = life.world.nowMs + 20_000;
+  until(life, "waited", () => life.world.nowMs > untilMs);
+  expect(life.world.latest.reign).toMatchObject({ epoch, fence: null });
+  life.cleanStops.boot([ahead]);
+  until(
+    life,
+    "replaced",
+    () => life.world.latest.reign?.epoch !== epoch && ahead.postgres.kind === "primary",
+  );
+});
