@@ -42,7 +42,7 @@ export function decideFirstStart(view: FirstStartView): FirstStartStep {
     );
     return {
       kind: "wait",
-      why: `${hosts.length} of ${view.size} hosts have compared their spec files${silent.join("")}`,
+      why: `${hosts.length} of ${view.size} hosts have compared their spec files with each other so far${silent.join("")}`,
     };
   }
   if (view.appliedMark !== plan.mark && Object.keys(plan.sections).length > 0) return { kind: "apply", plan };

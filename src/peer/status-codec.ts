@@ -153,7 +153,7 @@ function parseStatus(value: unknown): MemberStatus {
 
 function record(value: unknown, what: string): Record<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw new MalformedError(`${what} that is not an object`);
+    throw new MalformedError(`${what} that is not a JSON object`);
   }
   return value as Record<string, unknown>;
 }

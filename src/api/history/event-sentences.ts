@@ -138,7 +138,7 @@ export const EVENT_SENTENCES: Sentences = {
     return `the retention has removed ${[...named, ...wal].join(", and ")}`;
   },
   "warning.begun": ({ text }) => text,
-  "warning.ended": ({ text }) => `no longer true: ${text}`,
+  "warning.ended": ({ text }) => `Resolved: ${text}`,
   "hook.ran": (fields) => hookText(fields, "ran"),
   "hook.failed": (fields) => hookText(fields, "failed"),
   "config.drift": (fields) => `${driftText(fields)}: it stays, and overrides the settings of the cluster`,

@@ -27,7 +27,7 @@ export const initializeRoutes = [
       if (!isExisting && body.durability !== undefined)
         throw contradiction(
           "durability",
-          "is for method existing; otherwise 'guacamole topology set' sets it",
+          "is accepted only with the method 'existing'; for a new cluster, use 'guacamole topology set'",
         );
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       const plan = isNew && isExisting ? await prepareTakeover(ports, caller, member, body) : null;

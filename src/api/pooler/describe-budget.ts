@@ -46,7 +46,7 @@ export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "pooler-budget-used",
-      text: `${waiting} ${waiting === 1 ? "client is waiting" : "clients are waiting"} for a server connection. The poolers use ${used} of the ${connections} connections that they may open to the primary${direct}. Transactions take turns, and a new session waits up to two minutes for another to end.`,
+      text: `${waiting} ${waiting === 1 ? "client is waiting" : "clients are waiting"} for a server connection. The poolers use ${used} of the ${connections} connections that they may open to the primary${direct}. In transaction pooling they queue. In session pooling a new client waits up to two minutes for a free connection.`,
       hint: `'guacamole pooler show' lists the pools. ${MORE}`,
     },
   ];

@@ -25,7 +25,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
   schemas: SCHEMAS,
   texts: {
     list: [
-      "List the managed databases, and whether the primary matches",
+      "List the managed databases, and whether the primary has applied their settings",
       "Databases that are not managed are not shown, and never changed.",
     ],
     patchMany: [
@@ -36,7 +36,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
       "Manage exactly these databases",
       "Databases that are missing from the request are no longer managed, and stay as they are on the server.",
     ],
-    show: ["Show a managed database, and whether the primary matches"],
+    show: ["Show a managed database, and whether the primary has applied its settings"],
     put: [
       "Manage a database, replacing its settings in the spec",
       "The database is created if it is missing. What is not in the spec stays as it is on the server.",

@@ -26,7 +26,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
   schemas: SCHEMAS,
   texts: {
     list: [
-      "List the managed roles, and whether the primary matches",
+      "List the managed roles, and whether the primary has applied their settings",
       "Roles that are not managed are not shown, and never changed. Passwords are never shown, only whether there is one.",
     ],
     patchMany: [
@@ -37,7 +37,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
       "Manage exactly these roles",
       "Roles that are missing from the request are no longer managed, and stay as they are on the server.",
     ],
-    show: ["Show a managed role, and whether the primary matches"],
+    show: ["Show a managed role, and whether the primary has applied its settings"],
     put: [
       "Manage a role, replacing its settings in the spec",
       "The role is created if it is missing. Attributes that are not in the spec stay as they are on the server, the password too.",

@@ -143,7 +143,7 @@ function lastTrialOf(snapshot: ClusterSnapshot): readonly string[] {
 }
 
 function ifBothPromoted(other: string | undefined): string {
-  return `If an operator promotes ${other} too, either site may be the one that is demoted`;
+  return `If an operator promotes ${other} too, one of the two sites is demoted when they meet and loses its writes, and it may be this one`;
 }
 
 /** Of the members that may become primary, the furthest first. */

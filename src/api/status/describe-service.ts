@@ -32,7 +32,7 @@ export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean
     found.push({
       code: "no-failover",
       reporters: [],
-      text: `The cluster would not recover by itself from a failure of its primary${down === "" ? "" : `, and ${down} cannot be reached`}. ${failover.reason}`,
+      text: `The cluster would not recover by itself from a failure of its current primary${down === "" ? "" : `, while ${down} cannot be reached`}. ${failover.reason}`,
       hint: `${down === "" ? "" : `Bring ${down} back. `}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
     });
   }

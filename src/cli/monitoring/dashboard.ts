@@ -138,7 +138,7 @@ const PANELS: readonly Panel[] = [
   {
     ...graph(
       "Pooler clients",
-      "Empty without a pooler.",
+      "This panel is empty unless a pooler runs.",
       seen("guacamole_pooler_clients", "member"),
       "{{member}}",
       "none",

@@ -180,7 +180,9 @@ function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
         : "warn";
   const summary = (
     <>
-      {isOver ? `Downtime: ${renderPause(failover)}. ` : "Writes were not seen to resume. "}
+      {isOver
+        ? `Downtime: ${renderPause(failover)}. `
+        : "It is unknown when writes resumed, or whether they did. "}
       {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No synchronous commit was lost. "}
       {isOver && renderLost(failover).map((sentence) => `${sentence} `)}
       {by !== "leader" && (

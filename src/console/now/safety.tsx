@@ -70,7 +70,7 @@ function LastChange({ version }: { readonly version: number }) {
     >
       {last.kind === "switchover" ? "Switchover" : "Failover"} from {last.from}
       {last.to === null ? "" : ` to ${last.to}`}.{" "}
-      {isOver ? `Downtime: ${renderPause(last)}.` : "Writes were not seen to resume."}
+      {isOver ? `Downtime: ${renderPause(last)}.` : "It is unknown when writes resumed, or whether they did."}
     </Tile>
   );
 }

@@ -187,7 +187,7 @@ function decideRehearsed(view: ClusterView, upgrade: MajorUpgrade): ClusterDecis
   const { made, notes = [] } = doneBy(view, upgrade, id, "rehearse") ?? {};
   if (made === undefined) return null;
   const seconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
-  const result = `A copy on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect a downtime of about ${seconds(made.tookMs + AROUND_MS)}`;
+  const result = `As a trial, a copy of the data on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect a downtime of about ${seconds(made.tookMs + AROUND_MS)}`;
   return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 

@@ -80,7 +80,7 @@ function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | nul
   const status = statusOf(snapshot, member.id);
   if (!shouldRun(member)) return "is stopped, or being removed";
   if (delayOf(snapshot.state.spec, member.name) !== null)
-    return "is delayed, and its older data cannot be kept";
+    return "is a delayed standby, and would lose its delayed copy of the data";
   if (status === null || isUnreachable(snapshot, member.id)) return "is not responding";
   const { postgres } = status;
   const isSound = member.data === "ready" && doubtOfMember(snapshot, member.id) === null;

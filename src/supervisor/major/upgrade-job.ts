@@ -95,7 +95,7 @@ export async function requireEnded({ request, paths, installation, data }: Upgra
   const { state, checkpointLsn } = control;
   if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)
     throw new Error(
-      `its data is '${state}' at the checkpoint ${formatLsn(checkpointLsn)}, which is not the primary's last one`,
+      `it did not shut down at the primary's last checkpoint: pg_control says '${state}' at ${formatLsn(checkpointLsn)}`,
     );
   // A server that was killed after that checkpoint leaves it, and `pg_upgrade` would then try a start without our socket directory.
   rmSync(join(paths.dataDirectory, "postmaster.pid"), { force: true });
