@@ -59,7 +59,7 @@ import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./memb
 import { decideStop } from "./members/decide-stop.ts";
 import { decideWindow } from "./members/decide-window.ts";
 import { decideAfterRecovery } from "./members/going-on.ts";
-import { decideResume, decideResumed } from "./members/resume.ts";
+import { decideResume, decideResumed, isPrimarySetBack } from "./members/resume.ts";
 import type { Reason } from "./reasons.ts";
 import { decideSlots } from "./replication/decide-slots.ts";
 import { awaitReplay } from "./replication/held-replay.ts";
@@ -248,7 +248,8 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
   const same = decideInPlace(view, judgement) ?? decideResume(view, reign, judgement);
   if (same !== null && typeof same !== "string") return same;
   const evidence = [...judgement.evidence, ...(same === null ? [] : [same])];
-  return withholdFailover(view) ?? fence(view, reign, { ...judgement, evidence });
+  const reason = isPrimarySetBack(view, reign) ? "primary-set-back" : judgement.reason;
+  return withholdFailover(view) ?? fence(view, reign, { ...judgement, reason, evidence });
 }
 
 /**

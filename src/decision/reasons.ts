@@ -88,8 +88,7 @@ export const REASONS = {
   "primary-shutting-down": "The primary is shutting down, and no other member could take over.",
   "primary-ended": "The primary was stopped for its host's shutdown, and no other member could take over.",
   "primary-awaited": "After a clean shutdown of the members, the failover waits for their primary to start.",
-  "primary-set-back":
-    "The primary's data is an older copy, such as a snapshot. The failover waits for standbys that are down, which may have the only copy of later commits.",
+  "primary-set-back": "The primary's data is an older copy, such as a snapshot of its last shutdown.",
   "resume-comparing":
     "The primary was shut down cleanly. It starts again once the standbys have reported their WAL positions.",
   "primary-resuming": "The primary was shut down cleanly, and starts again with its unlogged tables intact.",

@@ -11,8 +11,6 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "primary-ended": "Start the primary's host. If it is still up, run 'guacamole shutdown --cancel' there.",
   "primary-awaited":
     "Start the former primary. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause --reason TEXT' prevents that.",
-  "primary-set-back":
-    "Start those standbys, or mount the primary's current volume. If both are lost for good, 'guacamole failover' continues without those commits.",
   "resume-comparing": "Wait: this takes a minute at most.",
   "primary-resuming":
     "Wait. If PostgreSQL does not start, fix the cause that 'guacamole status' shows; a standby is promoted if one can take over.",

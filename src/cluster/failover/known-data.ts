@@ -50,6 +50,8 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   // Around a major upgrade a host has the other major's data, whose positions say nothing about this one's.
   if ("systemIdentifier" in postgres && postgres.systemIdentifier !== cluster.state.systemIdentifier)
     return null;
+  if (isSetBack(cluster.state, data))
+    return { kind: "other", why: "it is from a shutdown after which this member has run again" };
   const exact = positionOf(postgres);
   const end = exact ?? data.reach;
   // A position that grows is outdated when it arrives. It counts only once the member has pledged.
@@ -62,6 +64,19 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
     .find((position) => (hasRecord ? compareWal : comparePositions)(own, position) < 0);
   if (lacking === undefined) return null;
   return { kind: "other", why: `it lacks WAL up to ${formatPosition(lacking)}, which this member had` };
+}
+
+/** A shutdown checkpoint ends within so many bytes of its beginning, also across a page header. */
+const CHECKPOINT_BYTES_MAX = 256;
+
+/**
+ * The epoch was fenced because the primary came back from a snapshot of a clean stop. If the snapshot's pledge counted, it would make a
+ * quorum with a standby that lags, without the commits of a standby that is off. The right volume has WAL beyond that stop.
+ */
+function isSetBack({ reign }: ClusterState, { memberId, postgres, reach }: HeldData): boolean {
+  if (reign?.fence?.reason !== "primary-set-back" || reign.primaryId !== memberId) return false;
+  const endLsn = positionOf(postgres)?.lsn ?? reach?.wholeLsn ?? 0;
+  return endLsn <= (reign.resume?.fromLsn ?? 0) + CHECKPOINT_BYTES_MAX;
 }
 
 /** The same for a member as it was last heard. */

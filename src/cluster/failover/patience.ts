@@ -45,7 +45,12 @@ const RENEWAL_MS = 3_000;
 const LOOKS_MISSED = 4;
 
 /** The reasons for a failover that rest on an answer from the primary's host. */
-const PROVEN: ReadonlySet<string> = new Set(["postmaster-died", "member-gone", "disk-full"]);
+const PROVEN: ReadonlySet<string> = new Set([
+  "postmaster-died",
+  "member-gone",
+  "disk-full",
+  "primary-set-back",
+]);
 
 /** What the decision to end an epoch rested on. Null: a person or a plan asked for it. */
 export function basisOf({

@@ -84,8 +84,6 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
     postgres.systemIdentifier === view.state.systemIdentifier &&
     postgres.timeline === reign.lineage?.timeline;
   if (status.reason !== "ended-cleanly" || !isOfEpoch) return null;
-  const awaited = hasRunSince(reign, postgres.checkpointLsn) ? awaitStandbys(view, reign, status) : null;
-  if (awaited !== null) return awaited;
   if (status.ending !== undefined)
     return hasSuccessor(view, reign) ? null : hold("primary-ended", memberName(view.state, reign.primaryId));
   // Whoever stops the server beside its running member does not want it back at once.
@@ -136,18 +134,16 @@ function hasRunSince({ resume }: Reign, stopLsn: Lsn): boolean {
 }
 
 /**
- * The primary's data is a snapshot, but a failover would count its pledge like that of the real data. Together with one standby that
- * lags, it would make a quorum that lacks the commits of a standby that is off. So the epoch ends only when every synchronous standby is
- * heard. An asynchronous one gets the heartbeat timeout.
+ * Whether the primary's data is a snapshot of an earlier clean stop. The sign is gone once that data starts as a standby, so the fence
+ * records it as its reason, and `doubtOf` reads it there. A sole member has nothing better to wait for.
  */
-function awaitStandbys(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
-  const away = standbysOf(view, reign).filter(({ id }) => statusIfHeard(view, id) === undefined);
-  const names = away.map(({ name }) => name).join(", ");
-  const isNeeded = ({ id }: Member) =>
-    rulesOf(reign).some(({ k, standbyIds }) => k > 0 && standbyIds.includes(id));
-  if (away.some(isNeeded)) return hold("primary-set-back", names);
-  const untilMs = downSinceMs(view, reign, status) + view.state.spec.timing.suspectMs;
-  return away.length > 0 && view.nowMs < untilMs ? hold("primary-set-back", names, untilMs) : null;
+export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
+  const status = statusIfHeard(view, reign.primaryId);
+  if (status === undefined || !isItsEpoch(reign, status) || dataMembers(view.state).length < 2) return false;
+  const { postgres } = status;
+  return (
+    postgres.kind === "stopped" && postgres.isFinal === true && hasRunSince(reign, postgres.checkpointLsn)
+  );
 }
 
 /** Also by the files of a server that does not run. */

@@ -119,7 +119,7 @@ test("F1: a snapshot of a clean end and a standby that lags do not go on without
   life.cleanStops.boot([primary, behind]);
   const untilMs = life.world.nowMs + 20_000;
   until(life, "waited", () => life.world.nowMs > untilMs);
-  expect(life.world.latest.reign).toMatchObject({ epoch, fence: null });
+  expect(life.world.latest.reign).toMatchObject({ epoch, fence: { reason: "primary-set-back" } });
   life.cleanStops.boot([ahead]);
   until(
     life,

@@ -82,9 +82,10 @@ describe("the leader", () => {
       { ...ALLOWED, fromLsn: lsn(900) },
     ]) {
       expect(decide(stateWith(resume), ALL)).toEndWith(wording("has-run-again-since"));
-      // Only m3 may have the commits that the snapshot lacks, whether the hosts were shut down or lost their power.
       for (const m1 of [ended(), ended({ downMs: 10 })])
-        expect(decide(stateWith(resume), { m1, m2: at(320) })).toBe("primary-set-back");
+        expect(decideCluster(clusterView(stateWith(resume), { m1, m2: at(320) }))).toMatchObject({
+          change: { kind: "fence", reason: "primary-set-back" },
+        });
     }
     expect(decide(stateWith({ ...ALLOWED, fromLsn: lsn(90), isUsed: true }), ALL)).toBe("allow-resume");
   });
