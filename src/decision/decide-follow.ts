@@ -119,7 +119,7 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   const damage = whyBeyondReplay(view, reign, postgres);
   const stuck = damage === null ? restartIfStuck(view, reign, postgres) : decideDamaged(view, reign, damage);
   if (stuck !== null) return stuck;
-  const isDisconnected = isConfigured(view, standbySettings(view, null));
+  const isDisconnected = view.dialled === null || isConfigured(view, standbySettings(view, null));
   if (isDisconnected && mayRefetchDamage(view, reign, postgres.replayedLsn))
     return wait("wal-damaged", null, "soon");
   const upstreamId = chooseUpstream(view, reign);

@@ -197,6 +197,12 @@ const READABLE_LOG = { lc_messages: "C", log_destination: "stderr" };
 /** So many failed starts are logged as the operator has chosen. */
 const STARTS_WITH_OWN_LOG = 5;
 
+/** A parameter that guacamole sets is removed from `postgresql.auto.conf` for good, so those that are there are left alone. */
+function readableLog({ observations, selfId }: MemberView): Readonly<Record<string, string>> {
+  const altered = new Map(observations.get(selfId)?.status.altered);
+  return Object.fromEntries(Object.entries(READABLE_LOG).filter(([name]) => !altered.has(name)));
+}
+
 function settings(
   view: MemberView,
   role: HbaRole,
@@ -206,7 +212,7 @@ function settings(
   const { spec } = view.state;
   const given = parametersOf(spec.postgres?.parameters, view.selfId, role);
   const isFailing = role === "standby" && view.failedStarts >= STARTS_WITH_OWN_LOG;
-  const parameters = isFailing ? { ...given, ...READABLE_LOG } : given;
+  const parameters = isFailing ? { ...given, ...readableLog(view) } : given;
   const name = memberName(view.state, view.selfId);
   const access =
     view.takesAccess === false
