@@ -160,7 +160,7 @@ function notFormedProblem(founding: string | null): ApiProblem {
     "not-formed",
     "This member belongs to no cluster yet.",
     founding !== null
-      ? `init = "auto" forms or joins it by itself: ${founding}.`
+      ? `With init = "auto", this member forms or joins a cluster automatically: ${founding}.`
       : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
   );
 }

@@ -28,7 +28,7 @@ export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
     refusal: {
       status: 403,
       code: "scope-insufficient",
-      hint: `A spec can grow that much only through roles, databases or pg_hba.conf rules. Changing them needs a token of scope 'access'; this one has ${scopesText(caller)}.`,
+      hint: `A spec this large must add roles, databases or pg_hba.conf rules. Changing them needs a token of scope 'access'; this one has ${scopesText(caller)}.`,
     },
   };
 }

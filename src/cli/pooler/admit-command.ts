@@ -42,7 +42,7 @@ export function admitCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.unknown,
           `The change is committed, but the primary has not confirmed it yet (${seen.detail ?? seen.state}).`,
-          "guacamole retries automatically. A standby cluster uses the admitted roles of its primary site.",
+          "guacamole retries automatically. In a standby cluster, run this command on the primary site instead.",
         );
       printResult(ports, options.output, seen, renderRole);
       if (admit && options.wait && seen.state === "refused")

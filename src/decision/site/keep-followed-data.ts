@@ -53,7 +53,11 @@ export function keepFollowedData(
     headId !== selfId &&
     view.observations.get(headId)?.status.promises.walEpoch !== epoch
   )
-    return wait("waiting-for-primary", "the standby leader compares its WAL with the source's first", "soon");
+    return wait(
+      "waiting-for-primary",
+      "the standby leader must first compare its WAL with that of the source",
+      "soon",
+    );
   return awaitsComparison(view)
     ? wait("connecting", "its WAL is compared with the source's first", "soon")
     : null;

@@ -27,7 +27,7 @@ export function readableLog(log: Log): Log {
       const repeats = before === undefined ? 0 : before.repeats + 1;
       const end = () => {
         failures.delete(key);
-        const ended = `Not seen for a minute, after ${repeats + 1} times: ${text ?? event}`;
+        const ended = `This occurred ${repeats + 1} times, and not for the last minute: ${text ?? event}`;
         if (repeats > 0) log[level]("log.repeats-ended", { text: ended, ...fields, of: event, repeats });
       };
       clearTimeout(before?.timer);
