@@ -54,6 +54,10 @@ const endings = {
     settle(life);
     // Until then it resumes once more if no standby has got anything.
     until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed !== false);
+    // With `degrade` only the right volume can go on. It is told from the snapshot by the bytes of a checkpoint, and a record here is one.
+    const { cohort, resume } = defined(life.world.latest.reign, "the cluster is whole");
+    if (cohort.k === 0 && cohort.isLeased !== true)
+      until(life, "written on", () => primary.postgres.wal.length > (resume?.fromLsn ?? 0) + 300);
     for (const host of all) losePower(host);
     const right = primary.supervisor.volume();
     primary.supervisor.mount(snapshot);
