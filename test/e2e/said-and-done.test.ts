@@ -160,7 +160,7 @@ describeLife(
         await life.untilWhole();
         expect(await life.sql(await life.primary(), "SELECT count(*) FROM t10", "shop")).toBe("0");
         await life.until("the history names them", async () =>
-          /LOSS\n.* unlogged\n/.test(await life.command("history", "list")),
+          /LOSS\n.* unlogged rows\n/.test(await life.command("history", "list")),
         );
       },
     );
