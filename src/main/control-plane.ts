@@ -17,7 +17,7 @@ import type { OwnMember } from "../agent/own-member.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
 import { RoomWatch } from "../agent/status/room-watch.ts";
-import * as logLines from "../api/history/log-lines.ts";
+import { lineOfEvent, lineOfLostMajority, linesOfChange } from "../api/history/log-lines.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -254,7 +254,13 @@ async function startLoops(
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
     ...declared.loops,
-    new EventLog({ ...self, eventIdAtStart: consensus.eventIdAtStart, ...logLines }),
+    new EventLog({
+      ...self,
+      eventIdAtStart: consensus.eventIdAtStart,
+      lineOfEvent,
+      linesOfChange,
+      lineOfLostMajority,
+    }),
     trusting,
     addresses,
     certificates,
