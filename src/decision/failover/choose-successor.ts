@@ -208,7 +208,9 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const lastSeen = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
   if (!mayLackCommits(reign)) return choose(view, reign, chosen, candidates, unguardedLoss(lastSeen));
   const lacksBytes = lackOf(view, reign, chosen);
-  if (lacksBytes > lackAllowed(view) && chosen !== taken)
+  // The primary's snapshot is rewound after the promotion, so only an operator may choose a standby that has less.
+  const isBehindSnapshot = chosen.position.lsn <= snapshotLsnOf(reign);
+  if ((lacksBytes > lackAllowed(view) || isBehindSnapshot) && chosen !== taken)
     return {
       kind: "too-far-behind",
       lacksBytes,
@@ -428,11 +430,15 @@ function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
  * counted from there. 0 if the primary was not seen.
  */
 function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
-  if (view.primaryLsn === null) return 0;
   const relation = relationOf(view, reign, candidate);
   const { lsn } = candidate.position;
   const sharedLsn = relation.kind === "forked" ? Math.min(lsn, relation.atLsn) : lsn;
-  return Math.max(0, view.primaryLsn - sharedLsn);
+  return Math.max(0, Math.max(view.primaryLsn ?? 0, snapshotLsnOf(reign)) - sharedLsn);
+}
+
+/** Where the primary last stopped cleanly, if the epoch ends because its data is a snapshot. Otherwise -1, which is before all WAL. */
+function snapshotLsnOf({ fence, resume }: Reign): number {
+  return fence?.reason === "primary-set-back" ? (resume?.fromLsn ?? -1) : -1;
 }
 
 /**

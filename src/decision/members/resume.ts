@@ -140,6 +140,8 @@ function hasRunSince({ resume }: Reign, stopLsn: Lsn): boolean {
 export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
   const status = statusIfHeard(view, reign.primaryId);
   if (status === undefined || !isItsEpoch(reign, status) || dataMembers(view.state).length < 2) return false;
+  // A status from before this leader's election may show the stop from which the primary has started since.
+  if ((view.observations.get(reign.primaryId)?.statusAtMs ?? 0) < view.leadingSinceMs) return false;
   const { postgres } = status;
   return (
     postgres.kind === "stopped" && postgres.isFinal === true && hasRunSince(reign, postgres.checkpointLsn)

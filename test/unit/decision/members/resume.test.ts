@@ -209,3 +209,13 @@ test("the log allows no end from which the primary has run already", () => {
     true,
   ]);
 });
+
+test("under a lease, a standby with less WAL than the primary's snapshot is not promoted by itself", () => {
+  const fence = { reason: "primary-set-back", preferredId: null, fencedAtWallMs: 0 };
+  const resume = { ...ALLOWED, isUsed: true };
+  const state = stateWith(undefined, { reign: reign({ cohort: LEASED_COHORT, fence, resume }) });
+  const late = { leaseUntilMs: 0, fenceSinceMs: Number.NEGATIVE_INFINITY, primaryLsn: null };
+  const pledged = (end: number) => ({ m2: { ...at(end), promises: { pledgedEpoch: epoch(1) } } });
+  expect(decide(state, pledged(150), late)).toBe("successor-too-far-behind");
+  expect(decide(state, pledged(320), late)).toBe("appoint");
+});
