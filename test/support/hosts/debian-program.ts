@@ -36,8 +36,8 @@ chmod -R a+rX . && chmod 755 "$2"
 /** Takes the package, the directory of its programs, and where the result will lie. Only what is built from the package's source may come from experimental. */
 const AS_A_TREE = `
 printf 'Package: src:%s\\nPin: release a=experimental\\nPin-Priority: 500\\n' "$1" > preferences
-mirror=http://deb.debian.org/debian
-unpack --include="$1,patchelf" --setup-hook='copy-in preferences /etc/apt' unstable root "deb $mirror unstable main" "deb $mirror experimental main"
+add_experimental='sed -i "p; s/ unstable / experimental /" "$1/etc/apt/sources.list"'
+unpack --include="$1,patchelf" --setup-hook='copy-in preferences /etc/apt' --setup-hook="$add_experimental" unstable root
 for program in "root$2"/*; do
   "$loader" --library-path "$libraries" root/usr/bin/patchelf --set-interpreter "$3/\${loader#root/}" \\
     --force-rpath --set-rpath "$3/$(dirname "\${loader#root/}")" "$program"

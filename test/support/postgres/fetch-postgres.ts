@@ -46,7 +46,7 @@ export function fetchFromConda(name: string, packages: readonly string[], toolsD
     throw new Error(`micromamba could not be started (${result.error.message}); install it to get ${name}`);
   if (result.status !== 0) {
     throw new Error(
-      `micromamba could not install ${packages.join(" ")}; is conda.anaconda.org reachable?\n${result.stderr}${result.stdout}`,
+      `micromamba could not install ${packages.join(" ")}; is conda-forge reachable?\n${result.stderr}${result.stdout}`,
     );
   }
   writeFileSync(join(target, STAMP), "");
