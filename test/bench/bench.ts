@@ -19,7 +19,15 @@ import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
 import { type ConsensusReport, markdown } from "./consensus/report.ts";
 import { measureIdle } from "./idle/idle-bench.ts";
 import { type IdleReport, idleTable } from "./idle/idle-report.ts";
-import { type Recoveries, recoveryTable, type Throughputs, throughputTable } from "./load/load-report.ts";
+import { CACHE_SET_UPS, type CacheSetUp, measureCache } from "./load/cache-bench.ts";
+import {
+  type Caches,
+  cacheTable,
+  type Recoveries,
+  recoveryTable,
+  type Throughputs,
+  throughputTable,
+} from "./load/load-report.ts";
 import { measureRecovery } from "./load/recovery-bench.ts";
 import { measurePooler, measureThroughput } from "./load/throughput-bench.ts";
 import { type MajorReport, majorTable, measureMajor } from "./major/major-bench.ts";
@@ -27,7 +35,7 @@ import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
 import type { Stage } from "./stage.ts";
 
-const LOAD_PARTS = ["throughput", "pooler", "recovery"] as const;
+const LOAD_PARTS = ["throughput", "pooler", "recovery", "cache"] as const;
 type Part = ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "major" | "archive";
 
 const ROOT = resolve(import.meta.dir, "../..");
@@ -44,22 +52,25 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 2 min; --full: 4 min
     recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
+    cache                the same with skewed reads of more data than a host has memory: 6 min; --full: 12 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, compared with cp with and without a sync: 20 s; --full: 1 min
 
-Without a name: everything, quickly (about 17 min; --full: about 42 min).
+Without a name: everything, quickly (about 23 min; --full: about 54 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            idle (120), of each pgbench (2), or after a failure (9); warm-ups shrink with it
+  --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 12); warm-ups shrink with it
   --scale N              of pgbench's tables (10; recovery: 20)
+  --set-ups A,B          of cache: ${CACHE_SET_UPS.join(", ")}
+  --beside BINARY        idle: another build of guacamole in the same run
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            save all results as JSON
   --publish              rewrite the tables of docs/benchmarks.md, with the chart and its data
 
 etcd and Patroni are searched for on PATH. The distribution's Patroni with its etcd is also unpacked in .tools: 'idle' measures both,
-'recovery' the first. Without them guacamole is measured alone.
+'recovery' and 'cache' the first. Without them guacamole is measured alone.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -70,6 +81,8 @@ const { values: flags, positionals } = parseArgs({
     rounds: { type: "string" },
     seconds: { type: "string" },
     scale: { type: "string" },
+    "set-ups": { type: "string" },
+    beside: { type: "string" },
     kills: { type: "string" },
     json: { type: "string" },
     publish: { type: "boolean", default: false },
@@ -107,6 +120,9 @@ async function removeAll(): Promise<void> {
 async function main(parts: ReadonlySet<Part>): Promise<void> {
   say(`bench: ${place()}; the last minute's load: ${loadNow().toFixed(2)}`);
   const consensusParts = new Set(CONSENSUS_PARTS.filter((part) => parts.has(part)));
+  const setUps = chosenSetUps();
+  if (flags.beside !== undefined && Bun.which(resolve(flags.beside)) === null)
+    throw new Error(`--beside ${flags.beside}: there is no such executable`);
   const results: Record<string, unknown> = {};
   try {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
@@ -115,6 +131,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
       results["throughput"] = await runThroughput("throughput", measureThroughput, 6);
     if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 3);
     if (parts.has("recovery")) results["recovery"] = await runRecovery();
+    if (parts.has("cache")) results["cache"] = await runCache(setUps);
     if (parts.has("major")) results["major"] = await runMajor();
     if (parts.has("archive")) results["archive"] = runArchive();
   } finally {
@@ -162,7 +179,7 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
 }
 
 async function runIdle(): Promise<IdleReport> {
-  const report = await measureIdle(stage(), chosen("seconds", 120));
+  const report = await measureIdle(stage(), chosen("seconds", 120), flags.beside);
   await conclude("idle", idleTable(report), report.versions);
   return report;
 }
@@ -191,6 +208,21 @@ async function runRecovery(): Promise<Recoveries> {
   const report = await measureRecovery(stage(), effort);
   await conclude("recovery", recoveryTable(report), report.versions);
   return report;
+}
+
+async function runCache(setUps: readonly CacheSetUp[]): Promise<Caches> {
+  const effort = { rounds: chosen("rounds", flags.full ? 5 : 2), seconds: chosen("seconds", 12), setUps };
+  const report = await measureCache(stage(), effort);
+  await conclude("cache", cacheTable(report), report.versions);
+  return report;
+}
+
+function chosenSetUps(): readonly CacheSetUp[] {
+  return (flags["set-ups"]?.split(",") ?? CACHE_SET_UPS).map((name) => {
+    const setUp = CACHE_SET_UPS.find((each) => each === name);
+    if (setUp === undefined) throw new Error(`there is no set-up ${name}; --help lists them`);
+    return setUp;
+  });
 }
 
 function stage(): Stage {

@@ -42,7 +42,8 @@ export class BenchHosts {
   readonly #disks = new Map<string, FreezableDisk>();
   readonly #stalled = new Set<FreezableDisk>();
 
-  constructor(size: number, clock: Clock) {
+  /** @param enter for each host, more words before every command that runs there. */
+  constructor(size: number, clock: Clock, enter: readonly (readonly string[])[] = []) {
     this.#clock = clock;
     this.#network = new NamespaceNetwork(size);
     // Where this process is told to end: what runs there is found by its namespace, so the network goes last.
@@ -57,7 +58,7 @@ export class BenchHosts {
         mkdirSync(each, { mode: 0o755 });
         chownSync(each, idOf("-u"), idOf("-g"));
       }
-      return { ...host, directory, volume };
+      return { ...host, enter: [...(enter[index] ?? []), ...host.enter], directory, volume };
     });
   }
 

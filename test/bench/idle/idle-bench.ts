@@ -1,8 +1,8 @@
 /** What a healthy cluster costs its hosts while nothing happens: ours, Patroni's with its etcd, and the floor, during the same seconds. */
 import { chmodSync, copyFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
-import type { Rival } from "../failover/rival.ts";
+import type { Rival, Tuning } from "../failover/rival.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PatroniServers } from "../failover/rivals/patroni.ts";
 import { patroniInstallations } from "../failover/rivals/patroni-installations.ts";
@@ -27,10 +27,13 @@ const WARM_UP_SHARE = 1 / 3;
 const MEMORY_LOOKS = 8;
 const DAY_MS = 86_400_000;
 
-/** @param seconds best a multiple of 10, which is Patroni's loop. */
-export async function measureIdle(stage: Stage, seconds: number): Promise<IdleReport> {
+/**
+ * @param seconds best a multiple of 10, which is Patroni's loop.
+ * @param beside another build of guacamole, which runs with its defaults.
+ */
+export async function measureIdle(stage: Stage, seconds: number, beside?: string): Promise<IdleReport> {
   const { clock } = stage.common;
-  const clusters = await bringUp(stage);
+  const clusters = await bringUp(stage, beside);
   // The pages that the set-up has changed would otherwise be written during the measurement.
   for (const { rival } of clusters) {
     await vacuum(rival);
@@ -52,7 +55,10 @@ export async function measureIdle(stage: Stage, seconds: number): Promise<IdleRe
   return { seconds, clusters: measured, versions: [versionOf(stage.ours.binary)] };
 }
 
-async function bringUp({ common, ours, directory, cleanUps }: Stage): Promise<readonly Resting[]> {
+async function bringUp(
+  { common, ours, directory, cleanUps }: Stage,
+  beside?: string,
+): Promise<readonly Resting[]> {
   let disks = 0;
   const place = (title: string, kind: Resting["kind"], make: () => Rival): Resting => {
     const disk = new CountedDisk(join(directory, `d${++disks}`));
@@ -61,14 +67,18 @@ async function bringUp({ common, ours, directory, cleanUps }: Stage): Promise<re
     cleanUps.add(() => rival.remove());
     return { title, kind, rival, disk };
   };
-  const own = (["default", "lan"] as const).map((tuning) => {
+  const placeBuild = (title: string, kind: Resting["kind"], tuning: Tuning, build: string): Resting => {
     // Two clusters of one file would share its pages, and each seem smaller.
     const binary = join(directory, `guacamole-${tuning}`);
-    copyFileSync(ours.binary, binary);
+    copyFileSync(build, binary);
     chmodSync(binary, 0o755);
-    const title = tuning === "lan" ? "guacamole, `lan`" : "guacamole";
-    return place(title, "ours", () => new GuacamoleServers({ ...ours, tuning, binary }));
-  });
+    return place(title, kind, () => new GuacamoleServers({ ...ours, tuning, binary }));
+  };
+  const own = [
+    placeBuild("guacamole", "ours", "default", ours.binary),
+    placeBuild("guacamole, `lan`", "ours", "lan", ours.binary),
+    ...(beside === undefined ? [] : [placeBuild(versionOf(resolve(beside)), "beside", "beside", beside)]),
+  ];
   const peers = patroniInstallations(common.postgresVersion).map((installation) =>
     place(installation.version, "peer", () => new PatroniServers("default", common, installation)),
   );

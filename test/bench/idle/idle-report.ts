@@ -12,7 +12,8 @@ export interface IdleHost {
 
 export interface IdleCluster {
   readonly title: string;
-  readonly kind: "ours" | "peer" | "floor";
+  /** `beside`: another build of guacamole. */
+  readonly kind: "ours" | "beside" | "peer" | "floor";
   readonly hosts: readonly IdleHost[];
   /** What reached the device, a host and a day. */
   readonly diskGb: number;
@@ -41,9 +42,17 @@ const ROWS: readonly (readonly [title: string, unit: "%" | "MB" | "GB", of: Valu
   ["disk writes of both, per day", "GB", ({ diskGb }) => [diskGb]],
 ];
 
-/** Each ratio is to the peer that needs least in that row. */
+/** The ratios are to another build, and to the peer that needs least in that row. */
 export function idleTable({ seconds, clusters }: IdleReport): string {
   const peers = clusters.filter(({ kind }) => kind === "peer");
+  const references = [
+    ...clusters
+      .filter(({ kind }) => kind === "beside")
+      .map((build) => ({ title: build.title, among: [build] })),
+    ...(peers.length === 0
+      ? []
+      : [{ title: `${peers.length > 1 ? "the lighter " : ""}Patroni`, among: peers }]),
+  ];
   const rows = ROWS.map(([title, unit, of]) => {
     const text = (value: number): string => value.toFixed(unit === "MB" ? 0 : 2);
     const cell = (values: readonly number[]): string => {
@@ -51,12 +60,14 @@ export function idleTable({ seconds, clusters }: IdleReport): string {
       return `${text(mean(values))} ${unit}${least === most ? "" : ` (${least} to ${most})`}`;
     };
     const [ours = Number.NaN] = clusters.map(of).map(mean);
-    const best = Math.min(...peers.map(of).map(mean));
-    // A ratio to next to nothing is noise.
-    const ratio = Number(text(best)) === 0 ? "–" : (ours / best).toFixed(2);
-    return [title, ...clusters.map(of).map(cell), ...(peers.length === 0 ? [] : [ratio])];
+    const ratios = references.map(({ among }) => {
+      const best = Math.min(...among.map(of).map(mean));
+      // A ratio to next to nothing is noise.
+      return Number(text(best)) === 0 ? "–" : (ours / best).toFixed(2);
+    });
+    return [title, ...clusters.map(of).map(cell), ...ratios];
   });
-  const ratio = peers.length === 0 ? [] : [`guacamole ÷ ${peers.length > 1 ? "the lighter " : ""}Patroni`];
+  const ratios = references.map(({ title }) => `guacamole ÷ ${title}`);
   const titles = clusters.map(({ title }) => title);
-  return table([`idle for ${seconds} s: mean of three hosts (min to max)`, ...titles, ...ratio], rows);
+  return table([`idle for ${seconds} s: mean of three hosts (min to max)`, ...titles, ...ratios], rows);
 }

@@ -3,6 +3,7 @@ import { short } from "../failover/report.ts";
 import { mean, median } from "../measured.ts";
 import { table } from "../publish.ts";
 import type { Recovery } from "./judge-recovery.ts";
+import { ROWS_PER_READ, SKEW, TABLE_MB, THINK_MS, WRITE_PERCENT } from "./skewed-load.ts";
 
 /** pgbench's names. */
 export const WORKLOADS = ["tpcb-like", "select-only"] as const;
@@ -48,6 +49,34 @@ export interface Recoveries extends Measured {
   readonly buffers: string;
   readonly columns: readonly { readonly title: string; readonly trials: readonly RecoveryTrial[] }[];
 }
+
+export interface CacheTrial extends RecoveryTrial {
+  /** From disk, on the primary's host. */
+  readonly readsBeforePerSecond: number;
+  /** From disk, on the successor's host, in the report's seconds after the failure. */
+  readonly readsAfter: number;
+}
+
+export interface Caches extends Pick<Measured, "seconds" | "clients" | "versions"> {
+  readonly buffers: string;
+  /** Of each host. Null: the machine gave no cgroups. */
+  readonly limits: { readonly memoryMb: number; readonly readsPerSecond: number } | null;
+  readonly columns: readonly { readonly title: string; readonly trials: readonly CacheTrial[] }[];
+}
+
+type Measure<Trial> = readonly [title: string, of: (trial: Trial) => number, text: (value: number) => string];
+
+const BEFORE: Measure<RecoveryTrial> = [
+  "transactions per second before the failure",
+  ({ beforePerSecond }) => beforePerSecond,
+  count,
+];
+const BACK: Measure<RecoveryTrial> = [
+  "time to 90 % of throughput",
+  ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY,
+  (ms) => (Number.isFinite(ms) ? short(ms) : "not reached"),
+];
+const WHOLE: Measure<RecoveryTrial> = ["time to full redundancy", ({ wholeMs }) => wholeMs, short];
 
 /** Of pgbench's tables with their indexes. */
 const MB_PER_SCALE = 15;
@@ -111,38 +140,65 @@ export function throughputTable({
 }
 
 export function recoveryTable({ columns, clients, scale, buffers, rounds }: Recoveries): string {
-  const orNever = (ms: number): string => (Number.isFinite(ms) ? short(ms) : "not reached");
-  const measures: readonly (readonly [
-    string,
-    (trial: RecoveryTrial) => number,
-    (value: number) => string,
-  ])[] = [
-    ["time to 90 % of throughput", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orNever],
-    ["write downtime", ({ silentMs }) => silentMs, short],
-    ["throughput deficit", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
-    ["time to full redundancy", ({ wholeMs }) => wholeMs, short],
-  ];
-  const rows = FAILURES.flatMap((failure) =>
-    measures.map(([title, of, text]) => [
-      `${failure}: ${title}`,
-      ...columns.map(({ trials }) =>
-        spread(trials.filter((trial) => trial.failure === failure).map(of), text),
-      ),
-    ]),
-  );
-  const before = columns.map(({ trials }) =>
-    spread(
-      trials.map(({ beforePerSecond }) => beforePerSecond),
-      count,
-    ),
-  );
   return [
-    table(
-      ["median (min to max)", ...columns.map(({ title }) => title)],
-      [["transactions per second before the failure", ...before], ...rows],
+    failuresTable(
+      columns,
+      [BEFORE],
+      [
+        BACK,
+        ["write downtime", ({ silentMs }) => silentMs, short],
+        ["throughput deficit", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
+        WHOLE,
+      ],
     ),
     `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}, runs of each failure: ${rounds}.`,
   ].join("\n\n");
+}
+
+export function cacheTable({ columns, clients, buffers, limits, seconds }: Caches): string {
+  const skew = SKEW.map(({ percent, mb }) => `${percent} % to ${mb} MB`).join(", ");
+  const hosts =
+    limits === null
+      ? "The hosts had no limits, so the data fitted into memory, and reads are counted as pages of 8 kB"
+      : `Each host has ${limits.memoryMb} MB of memory and ${count(limits.readsPerSecond)} disk reads per second`;
+  const runs = columns.map(({ title, trials }) => `${trials.length / FAILURES.length} (${title})`);
+  return [
+    failuresTable<CacheTrial>(
+      columns,
+      [BEFORE, ["disk reads per second before the failure", (trial) => trial.readsBeforePerSecond, count]],
+      [
+        BACK,
+        ["transactions missed", ({ lostMs, beforePerSecond }) => (lostMs * beforePerSecond) / 1_000, count],
+        [`successor's disk reads in ${seconds} s`, ({ readsAfter }) => readsAfter, count],
+        ["downtime", ({ silentMs }) => silentMs, short],
+        WHOLE,
+      ],
+    ),
+    `${hosts}; \`shared_buffers\` ${buffers}. Runs of each failure: ${runs.join(", ")}.`,
+    `${clients} clients pause ${THINK_MS} ms before each transaction. ${WRITE_PERCENT} % of the transactions write, and the others read ${ROWS_PER_READ} rows ` +
+      `of a table of ${TABLE_MB} MB. The reads go: ${skew}.`,
+  ].join("\n\n");
+}
+
+/** The rows of `ofAll` cover all trials, and those of `ofEach` are repeated for each kind of failure. */
+function failuresTable<Trial extends RecoveryTrial>(
+  columns: readonly { readonly title: string; readonly trials: readonly Trial[] }[],
+  ofAll: readonly Measure<Trial>[],
+  ofEach: readonly Measure<Trial>[],
+): string {
+  const row = ([title, of, text]: Measure<Trial>, failure?: Failure): readonly string[] => [
+    failure === undefined ? title : `${failure}: ${title}`,
+    ...columns.map(({ trials }) =>
+      spread(trials.filter((trial) => failure === undefined || trial.failure === failure).map(of), text),
+    ),
+  ];
+  return table(
+    ["median (min to max)", ...columns.map(({ title }) => title)],
+    [
+      ...ofAll.map((measure) => row(measure)),
+      ...FAILURES.flatMap((failure) => ofEach.map((measure) => row(measure, failure))),
+    ],
+  );
 }
 
 function spread(values: readonly number[], text: (value: number) => string): string {

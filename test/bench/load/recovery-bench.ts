@@ -1,9 +1,11 @@
 /** How soon pgbench has its throughput back after a crash and after a switchover: with guacamole, and with Patroni. */
 import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Clock } from "../../../src/base/clock.ts";
 import { until } from "../failover/arena.ts";
 import { postmasterPid, signal } from "../failover/bench-hosts.ts";
 import { short } from "../failover/report.ts";
+import type { RivalServer } from "../failover/rival.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PatroniServers } from "../failover/rivals/patroni.ts";
 import { ask } from "../failover/writers.ts";
@@ -17,10 +19,20 @@ import { secured } from "./secured.ts";
 /** guacamole's defaults. */
 const PARAMETERS = { shared_buffers: "128MB", max_wal_size: "1GB", wal_keep_size: "512MB" };
 const RETRY_MS = 50;
-/** An ended pgbench takes the last lines of its log with it, so it runs on for a moment. */
-const TAIL_MS = 500;
+/** A pgbench whose server does not answer never ends by itself. */
+const END_MS_MAX = 5_000;
 const WHOLE_POLL_MS = 250;
 const WHOLE_MS_MAX = 120_000;
+
+interface Watch<Count> {
+  readonly warmUpMs: number;
+  readonly beforeMs: number;
+  readonly afterMs: number;
+  /** pgbench's options for the load. Each run of the first script must add one row to `pgbench_history`. */
+  readonly scripts: readonly string[];
+  /** Counts something for this long: over `beforeMs` up to the failure, and over `afterMs` from it. */
+  count(forMs: number): Promise<Count>;
+}
 
 /** One cluster after the other. */
 export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise<Recoveries> {
@@ -44,12 +56,15 @@ export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise
     await cluster.fill(effort.scale, PARAMETERS);
     const trials: RecoveryTrial[] = [];
     for (const failure of Array.from({ length: effort.rounds }, () => FAILURES).flat()) {
-      const trial = await runTrial(failure, cluster, stage, effort.seconds);
+      const trial = await watchFailure(failure, cluster, stage, {
+        warmUpMs: 150 * effort.seconds,
+        beforeMs: 500 * effort.seconds,
+        afterMs: 1_000 * effort.seconds,
+        scripts: ["--builtin=tpcb-like"],
+        count: (forMs) => stage.common.clock.sleep(forMs),
+      });
       trials.push(trial);
-      const back = trial.backMs === null ? "90 % not reached" : `90 % after ${short(trial.backMs)}`;
-      say(
-        `bench: ${title}, ${failure}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.silentMs)}, ${back}`,
-      );
+      sayTrial(title, trial);
     }
     columns.push({ title, trials });
     versions.push(`${rival.version}, ${rival.settings}`);
@@ -58,64 +73,93 @@ export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise
   return { ...effort, clients: CLIENTS, buffers: PARAMETERS.shared_buffers, columns, versions };
 }
 
-async function runTrial(
+export function sayTrial(title: string, trial: RecoveryTrial): void {
+  const back = trial.backMs === null ? "90 % not reached" : `90 % after ${short(trial.backMs)}`;
+  say(
+    `bench: ${title}, ${trial.failure}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.silentMs)}, ${back}`,
+  );
+}
+
+/** Causes one failure under pgbench. @throws if an acknowledged write is missing afterwards. */
+export async function watchFailure<Count>(
   failure: Failure,
   cluster: Loaded,
   stage: Stage,
-  seconds: number,
-): Promise<RecoveryTrial> {
+  { warmUpMs, beforeMs, afterMs, scripts, count }: Watch<Count>,
+): Promise<RecoveryTrial & { readonly counted: { readonly before: Count; readonly after: Count } }> {
   const { clock } = stage.common;
-  const [afterMs, beforeMs, warmUpMs] = [1_000 * seconds, 500 * seconds, 150 * seconds];
   const primary = await cluster.settle();
   // A new primary begins with a checkpoint, after which each page goes into the WAL whole: so does the time that it is compared with.
   await ask(primary, "truncate pgbench_history");
   await ask(primary, "checkpoint");
-  const clients = startClients(cluster, stage);
+  const clients = startClients(cluster, stage, scripts);
   let failedAtMs: number;
   let wholeMs: number;
   let watchedMs: number;
+  let before: Count;
+  let after: Count;
   try {
     await until(
       clock,
       "pgbench writes",
       async () => (await ask(primary, "select exists (select from pgbench_history)")) === true,
     );
-    await clock.sleep(warmUpMs + beforeMs);
+    await clock.sleep(warmUpMs);
+    before = await count(beforeMs);
     failedAtMs = clock.wallMs();
-    if (failure === "switchover") await cluster.rival.switchover();
-    else {
-      const pid = postmasterPid(primary.dataDirectory);
-      if (pid === null) throw new Error("the primary has no postmaster");
-      signal(pid, "SIGKILL");
-    }
-    // Seldom, since each try of a server costs a process and a handshake.
-    do {
-      if (clock.wallMs() > failedAtMs + WHOLE_MS_MAX)
-        throw new Error(`both standbys do not stream again after a ${failure}`);
-      await clock.sleep(WHOLE_POLL_MS);
-    } while (!(await cluster.areWhole()));
-    wholeMs = clock.wallMs() - failedAtMs;
+    [after, wholeMs] = await Promise.all([count(afterMs), failUntilWhole(failure, cluster, primary, clock)]);
     watchedMs = Math.max(afterMs, wholeMs + afterMs / 3);
-    await clock.sleep(watchedMs - wholeMs + TAIL_MS);
+    await clock.sleep(Math.max(0, failedAtMs + watchedMs - clock.wallMs()));
   } finally {
     await clients.stop();
   }
-  const commitsMs = clients.commitsMs().map((atMs) => atMs - failedAtMs);
+  const commits = clients.commits();
+  const written = commits.filter(({ script }) => script === 0).length;
   const stored = Number(await ask(await cluster.settle(), "select count(*) from pgbench_history"));
-  if (stored < commitsMs.length)
-    throw new Error(`${cluster.rival.system} has ${stored} of ${commitsMs.length} acknowledged transactions`);
-  return { failure, wholeMs, ...judgeRecovery(commitsMs, beforeMs, watchedMs) };
+  if (stored < written)
+    throw new Error(`${cluster.rival.system} has ${stored} of ${written} acknowledged transactions`);
+  const commitsMs = commits.map(({ atMs }) => atMs - failedAtMs);
+  return { failure, wholeMs, counted: { before, after }, ...judgeRecovery(commitsMs, beforeMs, watchedMs) };
+}
+
+/** @returns the time from the failure until both standbys stream again. */
+async function failUntilWhole(
+  failure: Failure,
+  cluster: Loaded,
+  primary: RivalServer,
+  clock: Clock,
+): Promise<number> {
+  const failedAtMs = clock.nowMs();
+  if (failure === "switchover") await cluster.rival.switchover();
+  else {
+    const pid = postmasterPid(primary.dataDirectory);
+    if (pid === null) throw new Error("the primary has no postmaster");
+    signal(pid, "SIGKILL");
+  }
+  // Seldom, since each try of a server costs a process and a handshake.
+  do {
+    if (clock.nowMs() > failedAtMs + WHOLE_MS_MAX)
+      throw new Error(`both standbys do not stream again after a ${failure}`);
+    await clock.sleep(WHOLE_POLL_MS);
+  } while (!(await cluster.areWhole()));
+  return clock.nowMs() - failedAtMs;
 }
 
 /** pgbench ends when its connections do. It is started again, as an application's pool connects again. */
-function startClients(cluster: Loaded, { directory, common: { clock } }: Stage) {
+function startClients(cluster: Loaded, { directory, common: { clock } }: Stage, scripts: readonly string[]) {
   const logs = mkdtempSync(join(directory, "logs-"));
   let isOver = false;
   let child: ReturnType<Loaded["start"]> | undefined;
   const running = (async () => {
     for (let attempt = 0; !isOver; attempt++) {
       const log = ["--log", `--log-prefix=${join(logs, String(attempt))}`];
-      child = cluster.start(cluster.rival.servers, [...CLIENT_OPTIONS, "--no-vacuum", "--time=3600", ...log]);
+      child = cluster.start(cluster.rival.servers, [
+        ...CLIENT_OPTIONS,
+        ...scripts,
+        "--no-vacuum",
+        "--time=3600",
+        ...log,
+      ]);
       await child.exited;
       await clock.sleep(RETRY_MS);
     }
@@ -123,15 +167,21 @@ function startClients(cluster: Loaded, { directory, common: { clock } }: Stage) 
   return {
     async stop(): Promise<void> {
       isOver = true;
-      child?.kill();
+      // The alarm tells pgbench that its time is over. Any other signal loses the last lines of its log.
+      child?.kill("SIGALRM");
+      const timer = setTimeout(() => child?.kill(), END_MS_MAX);
       await running;
+      clearTimeout(timer);
     },
     /** On the wall clock. A line has client, number, latency, script, seconds and microseconds; a file's last one may be cut off. */
-    commitsMs: (): readonly number[] =>
+    commits: () =>
       readdirSync(logs)
         .flatMap((name) => [
-          ...readFileSync(join(logs, name), "utf8").matchAll(/^\d+ \d+ \d+ \d+ (\d+) (\d+)\n/gm),
+          ...readFileSync(join(logs, name), "utf8").matchAll(/^\d+ \d+ \d+ (\d+) (\d+) (\d+)\n/gm),
         ])
-        .map(([, seconds, microseconds]) => 1_000 * Number(seconds) + Number(microseconds) / 1_000),
+        .map(([, script, seconds, microseconds]) => ({
+          script: Number(script),
+          atMs: 1_000 * Number(seconds) + Number(microseconds) / 1_000,
+        })),
   };
 }

@@ -1,7 +1,15 @@
 import { describe, expect, test } from "bun:test";
+import { CleanUps } from "../../bench/clean-ups.ts";
 import { type IdleCluster, idleTable } from "../../bench/idle/idle-report.ts";
+import { ownCgroup, readsIn } from "../../bench/load/host-limits.ts";
 import { judgeRecovery } from "../../bench/load/judge-recovery.ts";
-import { differences, recoveryTable, throughputTable, turnsOf } from "../../bench/load/load-report.ts";
+import {
+  cacheTable,
+  differences,
+  recoveryTable,
+  throughputTable,
+  turnsOf,
+} from "../../bench/load/load-report.ts";
 
 const commits = (fromMs: number, toMs: number, perSecond: number) =>
   Array.from(
@@ -96,12 +104,67 @@ describe("the tables under load", () => {
   });
 });
 
+describe("the cold cache", () => {
+  test("has the missed transactions and the reads of each failure apart", () => {
+    const rest = { beforePerSecond: 600, silentMs: 1, backMs: 1, wholeMs: 1, readsBeforePerSecond: 1 };
+    const trials = [
+      { ...rest, failure: "crash" as const, lostMs: 2_500, readsAfter: 9_000 },
+      { ...rest, failure: "switchover" as const, lostMs: 500, readsAfter: 40 },
+    ];
+    const text = cacheTable({ ...EFFORT, buffers: "", limits: null, columns: [{ title: "ours", trials }] });
+    expect(text).toContain("| crash: transactions missed | 1,500 |");
+    expect(text).toContain("| switchover: transactions missed | 300 |");
+    expect(text).toContain("| crash: successor's disk reads in 10 s | 9,000 |");
+    expect(text).toContain("had no limits");
+  });
+
+  test("finds this process's own cgroup in either version", () => {
+    expect(ownCgroup("7:blkio:/\n4:memory:/jobs/one\n0::/\n")).toEqual({
+      version: 1,
+      memory: "/sys/fs/cgroup/memory/jobs/one",
+      io: "/sys/fs/cgroup/blkio/",
+    });
+    const place = "/sys/fs/cgroup/user.slice/one.scope";
+    expect(ownCgroup("0::/user.slice/one.scope\n")).toEqual({ version: 2, memory: place, io: place });
+    expect(() => ownCgroup("4:memory:/\n")).toThrow();
+  });
+
+  test("counts the reads of one device in either version", () => {
+    expect(readsIn("18:0 Read 5\n8:0 Write 6\n8:0 Read 7\nTotal 18\n", "8:0")).toBe(7);
+    expect(
+      readsIn("8:16 rbytes=1 wbytes=2 rios=3 wios=4\n8:0 rbytes=5 wbytes=6 rios=7 wios=8\n", "8:0"),
+    ).toBe(7);
+    expect(readsIn("Total 0\n", "8:0")).toBe(0);
+  });
+
+  test("removes the cgroups after a step that fails, and before a second caller may exit", async () => {
+    const done: string[] = [];
+    const cleanUps = new CleanUps();
+    const ended = Promise.withResolvers<void>();
+    cleanUps.add(
+      async () => void done.push("cgroups"),
+      () => ended.promise.finally(() => done.push("hosts")),
+    );
+    const runs = Promise.allSettled([cleanUps.run(), cleanUps.run().then(() => done.push("exit"))]);
+    ended.reject(new Error("a process stays"));
+    expect((await runs).map(({ status }) => status)).toEqual(["rejected", "fulfilled"]);
+    expect(done).toEqual(["hosts", "cgroups", "exit"]);
+  });
+});
+
 describe("the table at rest", () => {
   const cluster = (kind: IdleCluster["kind"], managerPercent: number, pssMb: number): IdleCluster => ({
     title: kind,
     kind,
     hosts: [{ managerPercent, postgresPercent: 0, pssMb, anonymousMb: 0 }],
     diskGb: 0,
+  });
+
+  test("has a ratio to another build before the one to Patroni", () => {
+    const clusters = [cluster("ours", 1, 60), cluster("beside", 2, 80), cluster("peer", 1, 40)];
+    expect(idleTable({ seconds: 120, clusters, versions: [] })).toContain(
+      "| 60 MB | 80 MB | 40 MB | 0.75 | 1.50 |",
+    );
   });
 
   test("holds ours against the lighter peer of each row, and not against the floor", () => {

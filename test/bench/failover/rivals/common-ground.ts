@@ -13,6 +13,8 @@ export interface RivalOptions {
   /** PostgreSQL's settings, on all three servers once they are up. */
   readonly parameters: Readonly<Record<string, string>>;
   readonly clock: Clock;
+  /** For each host of guacamole or Patroni, the words before a command that put it under the host's limits. */
+  readonly enter?: readonly (readonly string[])[] | undefined;
 }
 
 /** The same on every host: they have addresses of their own. */

@@ -57,6 +57,7 @@ export class GuacamoleServers implements Rival {
     binDirectory,
     binary,
     clock,
+    enter,
     integer,
     logsDirectory,
     parameters,
@@ -73,7 +74,7 @@ export class GuacamoleServers implements Rival {
     const more = tuning === "replicating" ? ", m3 cascades from m2, physical and logical slots" : "";
     this.settings = `${durability}${tuning === "lan" ? ", but `--timing lan`" : more}`;
     this.#logsDirectory = logsDirectory;
-    this.hosts = new BenchHosts(3, clock);
+    this.hosts = new BenchHosts(3, clock, enter);
     this.#cluster = new LocalCluster({
       size: 3,
       command: [binary],

@@ -84,7 +84,7 @@ export class PatroniServers implements Rival {
     this.loopMs = 1_000 * TIMINGS[tuning].patroni.loop_wait;
     this.#binDirectory = binDirectory;
     this.#clock = clock;
-    this.hosts = new BenchHosts(3, clock);
+    this.hosts = new BenchHosts(3, clock, options.enter);
     this.servers = serversOn(this.hosts);
   }
 
