@@ -140,6 +140,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "change-spec", field: ["spec", "pooler", "reserve"], level: 7 },
   { kind: "change-spec", field: ["tags"], level: 7 },
   { kind: "doubt-wal", level: 8 },
+  { kind: "initialize", field: ["options", "tune"], level: 8 },
   { kind: "note-damage", level: 8 },
   { kind: "declare", field: ["changes", "roles", "*", "isOnce"], level: 8 },
   { kind: "note-drops", field: ["dropped"], level: 8 },

@@ -48,6 +48,7 @@ const initdbOptions: Reader<InitdbOptions> = object({
   encoding: text,
   locale: text,
   walSegmentMb: optional(whole),
+  parameters: optional(parameters),
 });
 
 const standbyToBe: Reader<StandbyToBe> = object({

@@ -17,6 +17,8 @@ import type { WindowRecord } from "./members/window.ts";
 import type { OpenWarning } from "./monitoring/open-warnings.ts";
 import type { Delivery } from "./monitoring/receivers.ts";
 import type { Unconfirmed } from "./monitoring/unconfirmed.ts";
+import type { Parameters } from "./parameters/parameters.ts";
+import type { Workload } from "./parameters/suggest-parameters.ts";
 import type { RestorePause } from "./replication/paused-subscriptions.ts";
 import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
@@ -314,6 +316,10 @@ export interface InitdbOptions {
   readonly locale: string;
   /** The size of a WAL file in MB. Absent: PostgreSQL's default. */
   readonly walSegmentMb?: number;
+  /** The workload that `parameters` were suggested for. Absent: none were asked for. Level 8. */
+  readonly tune?: Workload;
+  /** They go into the new data's `postgresql.conf`, which the spec overrides and no spec removes. */
+  readonly parameters?: Parameters;
   /** The member takes over the PostgreSQL that runs in its data directory. Absent: initdb creates a new one. */
   readonly isExisting?: true;
   /** What that server and its standbys need no more. Absent: nothing. */

@@ -6,6 +6,8 @@ import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { type JobProgram, type ProgramFailure, runProgram } from "../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
+import { withoutOwnedSettings } from "./parameters/auto-conf.ts";
+import { quoteSetting } from "./parameters/render-config.ts";
 
 export interface InitdbRun {
   readonly binDirectory: string;
@@ -48,7 +50,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     rmSync(work, { recursive: true, force: true });
     return err(lowered.error);
   }
-  keepDefaults(work, run.options.walSegmentMb ?? 16);
+  adjustBaseFile(work, run.options);
   markDataDirectory(work, run.clusterId);
   ensureStandbySignal(work);
   renameDurably(work, run.dataDirectory);
@@ -81,12 +83,17 @@ const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector:
 /** PostgreSQL does not start with a `min_wal_size` of less than two files, so with larger ones initdb's sizes stay. */
 export const SEGMENT_MB_MAX = 32;
 
-function keepDefaults(dataDirectory: string, segmentMb: number): void {
+const TUNED =
+  "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";
+
+function adjustBaseFile(dataDirectory: string, { walSegmentMb = 16, parameters = {} }: InitdbOptions): void {
   const { logging_collector } = DEFAULTS;
   const file = join(dataDirectory, "postgresql.conf");
-  const text = Object.entries(segmentMb > SEGMENT_MB_MAX ? { logging_collector } : DEFAULTS).reduce(
+  const text = Object.entries(walSegmentMb > SEGMENT_MB_MAX ? { logging_collector } : DEFAULTS).reduce(
     (so, [name, size]) => so.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${size}`),
     readFileSync(file, "utf8"),
   );
-  writeDurably(file, text);
+  const lines = Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
+  const others = withoutOwnedSettings(text, new Set(Object.keys(parameters)));
+  writeDurably(file, lines.length === 0 ? text : `${others}\n${TUNED}\n${lines.join("")}`);
 }

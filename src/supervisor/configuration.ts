@@ -266,7 +266,8 @@ export class Configuration {
     if (asksPassword) this.#tls.arrange(true);
     const places = this.#places();
     // Each process of PostgreSQL would log a missing file at each reload.
-    if (!existsSync(this.#paths.keptWalFile)) writeFileSync(this.#paths.keptWalFile, "", { mode: 0o600 });
+    for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile])
+      if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
     if (settings.holdsWorkers === true) placeDecoy(places.configFile);
     this.#write(this.#paths.configFile, renderPostgresqlConf(settings, places));
     this.#isWritten = true;

@@ -3,6 +3,7 @@ import { RUNS_AS_BEFORE } from "../cluster/status/start-failure.ts";
 import type { JobProgram } from "../outside/program.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
+import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
 import type { Parts } from "./parts.ts";
 import type { StartFailure } from "./postmaster.ts";
 import { RequestRefused } from "./socket/refused.ts";
@@ -63,6 +64,7 @@ export class Starting {
   ): Promise<Result<void, "unwanted" | StartFailure>> {
     const { configuration, postmaster, log } = this.#parts;
     if (postmaster.running !== null) return postmaster.start(command, isWanted, role);
+    await sizeWalBuffers(this.#parts, command);
     const wanted = configuration.wantedParameters;
     const first = await postmaster.start(command, isWanted, role);
     if (first.ok) {

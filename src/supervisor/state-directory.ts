@@ -44,6 +44,8 @@ export interface StatePaths {
   readonly acceptedBaseFile: string;
   /** As in `ConfigPlaces`. */
   readonly keptWalFile: string;
+  /** As in `ConfigPlaces`. */
+  readonly walBuffersFile: string;
   /** The rules for connections in force, and the lines that PostgreSQL has accepted. */
   readonly accessFile: string;
   readonly promisesFile: string;
@@ -148,6 +150,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     startedFile: inside("started.json"),
     acceptedBaseFile: inside("accepted.conf"),
     keptWalFile: inside(KEPT_WAL_FILE),
+    walBuffersFile: inside("wal-buffers.conf"),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),
     leaseFile: inside("lease.json"),

@@ -94,7 +94,7 @@ describeManual(
   import.meta.path,
   { debian: 13, image: "bare", data: "/var/lib/postgresql/orders" },
   (part) => {
-    part("the packages and two files on each host make a cluster", async (story) => {
+    part("the packages and three files on each host make a cluster", async (story) => {
       await provide(story);
       const { file } = await story.package;
       const install = (host: DebianHost) =>
@@ -115,6 +115,7 @@ describeManual(
           "https://alerts.example/guacamole": receiver.url,
         };
         await page.write("host-file", host, { fill });
+        await page.write("spec", host);
         await page.write("repository", host, { fill: { [RANDOM]: passphrase } });
       }
       await page.run("start", story.hosts);
@@ -228,7 +229,8 @@ describeManual(
       await story.sql(await story.primary(), "INSERT INTO notes VALUES ('d')", "orders");
       await archiveNow(story);
       await loseAll(story);
-      for (const host of story.hosts) await host.succeed("sed", "-i", '/^init = "auto"$/d', CONFIGURATION);
+      for (const host of story.hosts)
+        await host.succeed("sed", "-i", '/^init = "auto"$/d; /^spec-file = /d', CONFIGURATION);
       lostCluster.configure("new-stanza", story.hosts);
       await lostCluster.run("plain-restore", m1);
       await Promise.all(story.hosts.map((host) => host.succeed("systemctl", "start", "guacamole")));

@@ -1,10 +1,13 @@
 /** Creates the cluster's PostgreSQL, or takes over one that runs on a member's host. */
 import type { Member } from "../../cluster/member.ts";
+import { firstParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
 import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { operation } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
+import { askMachines } from "../parameters/ask-machines.ts";
 import { contradiction } from "../spec/section.ts";
 import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "../status/cluster-documents.ts";
 import { awaitRoom } from "../takeover/await-room.ts";
@@ -29,14 +32,20 @@ export const initializeRoutes = [
           "durability",
           "is accepted only with the method 'existing'; for a new cluster, use 'guacamole topology set'",
         );
+      if (isExisting && body.tune !== undefined)
+        throw contradiction("tune", "is only for new data; after a takeover, use 'guacamole config suggest'");
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       const plan = isNew && isExisting ? await prepareTakeover(ports, caller, member, body) : null;
       const formerSlots = plan?.formerSlots ?? [];
+      const walSegmentMb = body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB;
+      const tuned =
+        isNew && body.tune !== undefined ? await tuning(ports, state, body.tune, walSegmentMb) : {};
       if (readSnapshot(ports).state.generation !== state.generation) onChange();
       const options = {
         encoding: body.encoding ?? "UTF8",
         locale: body.locale ?? "C.UTF-8",
-        walSegmentMb: body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB,
+        walSegmentMb,
+        ...tuned,
         ...(isExisting ? { isExisting } : {}),
         ...(formerSlots.length === 0 ? {} : { formerSlots }),
       };
@@ -50,6 +59,22 @@ export const initializeRoutes = [
     },
   }),
 ];
+
+/** @throws {ApiProblem} unless every member with PostgreSQL reports its hardware, since a silent one may be the smallest. */
+async function tuning(ports: ApiPorts, state: ClusterState, tune: Workload, segmentMb: number) {
+  const { weakest, machines, unseen } = await askMachines(ports, state);
+  // An older supervisor would run initdb without the parameters, and does not say whether it shares its host.
+  const older = machines.filter(({ memoryId }) => memoryId === undefined);
+  const [unfit] = [...unseen, ...older.map(({ member }) => ({ member, why: "it is older than 0.6.0" }))];
+  if (unfit !== undefined)
+    throw conflict(
+      "member-unsuitable",
+      `PostgreSQL cannot be tuned, because the supervisor of ${unfit.member} does not report its hardware: ${unfit.why}.`,
+      "Nothing was initialized. Start or upgrade guacamole there, or leave out 'tune'.",
+    );
+  const own = state.spec.postgres?.parameters?.cluster;
+  return { tune, parameters: firstParameters(weakest, tune, segmentMb, own) };
+}
 
 /** The member that got the request, or, if that is a witness, the first member with PostgreSQL. */
 export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {

@@ -227,5 +227,5 @@ function sourceOf({ source, sourceFile }: ServerSetting, wanted: DesiredParamete
 /** Who writes a configuration file. */
 export function sourceOfFile(path: string): "alter-system" | "guacamole" | "base-file" {
   if (path.endsWith("/postgresql.auto.conf")) return "alter-system";
-  return path.endsWith(".guacamole/postgresql.conf") ? "guacamole" : "base-file";
+  return /\.guacamole\/(?:postgresql|wal-buffers)\.conf$/.test(path) ? "guacamole" : "base-file";
 }

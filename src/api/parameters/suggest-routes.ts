@@ -1,31 +1,28 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
-import { DESCRIBE_MACHINE, READ_SETTINGS } from "../../cluster/parameters/calls.ts";
+import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
-import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { isStandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
 import { showValue } from "../../cluster/parameters/parameter-value.ts";
 import { desiredParameters } from "../../cluster/parameters/parameters.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
 import {
   CONNECTIONS,
+  keepingSlots,
   type Suggestion,
   suggestParameters,
-  weakestOf,
+  WORKLOADS,
 } from "../../cluster/parameters/suggest-parameters.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { read } from "../http/endpoint.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { orNull } from "../http/schema.ts";
+import { askMachines } from "./ask-machines.ts";
 import { roleIn } from "./describe-parameters.ts";
 
-const workload = t.Union([t.Literal("web"), t.Literal("oltp"), t.Literal("analytics"), t.Literal("mixed")], {
-  default: "mixed",
-});
+const workloads = WORKLOADS.map((each) => t.Literal(each));
+const workload = t.Union(workloads, { default: "mixed" });
 
 const SuggestionsSchema = t.Object(
   {
@@ -42,6 +39,7 @@ const SuggestionsSchema = t.Object(
         cores: t.Number(),
         disk: t.Union([t.Literal("ssd"), t.Literal("rotating"), t.Literal("unknown")]),
         diskBytes: t.Number(),
+        memoryId: t.Optional(t.String({ description: "Members with the same one share memory and disk" })),
       }),
     ),
     suggestions: t.Array(
@@ -78,13 +76,10 @@ export const suggestRoutes = [
     async show({ ports, snapshot, query }) {
       const { workload: kind = "mixed", connections = CONNECTIONS[kind] } = query;
       const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
-      const { facts, machines, unseen } = await machinesOf(
-        ports,
-        one === null ? stayingDataMembers(snapshot.state) : [one],
-      );
+      const { weakest, machines, unseen } = await askMachines(ports, snapshot.state, one);
       const [asked] = one === null ? primaryOf(snapshot) : [one];
       // Standbys depend on these limits, so they must be the same on all members.
-      const suggested = suggestParameters(facts, kind, connections).filter(
+      const suggested = suggestParameters(weakest, kind, connections).filter(
         ({ name }) => one === null || !isStandbyLimit(name),
       );
       const names = suggested.map(({ name }) => name);
@@ -103,28 +98,6 @@ export const suggestRoutes = [
   }),
 ];
 
-/** @throws {ApiProblem} 503 if no member reports its hardware. */
-async function machinesOf(ports: ApiPorts, members: readonly Member[]) {
-  const answers = await Promise.all(
-    members.map(async ({ id, name }) => ({
-      member: name,
-      answer: await ports.ask(id, DESCRIBE_MACHINE, null),
-    })),
-  );
-  const seen = answers.flatMap(({ member, answer }) => (answer.ok ? [{ member, facts: answer.value }] : []));
-  const unseen = answers.flatMap(({ member, answer }) => (answer.ok ? [] : [{ member, why: answer.error }]));
-  const [first, ...others] = seen.map(({ facts }) => facts);
-  if (first === undefined)
-    throw new ApiProblem({
-      status: 503,
-      code: "member-unreachable",
-      detail: `No member reports its hardware: ${unseen.map(({ member, why }) => `${member}: ${why}`).join("; ")}.`,
-      hint: "Try again when a member runs: 'guacamole status' shows their state.",
-    });
-  const facts: MachineFacts = others.reduce(weakestOf, first);
-  return { facts, machines: seen.map((each) => ({ member: each.member, ...each.facts })), unseen };
-}
-
 function primaryOf(snapshot: ClusterSnapshot): readonly Member[] {
   const firstId = snapshot.state.following?.headId ?? requireReign(snapshot, "to compare with").primaryId;
   return snapshot.state.members.filter(({ id }) => id === firstId);
@@ -134,20 +107,23 @@ function beside(
   { state }: ClusterSnapshot,
   member: Member | null,
   server: ServerSettings | null,
-  { name, value, reason }: Suggestion,
+  suggestion: Suggestion,
 ): SuggestionsDocument["suggestions"][number] {
+  const { name } = suggestion;
   const layers = state.spec.postgres?.parameters ?? {};
   const desired =
     member === null
       ? null
       : (desiredParameters(layers, member.id, roleIn(state, member.id)).get(name) ?? null);
   const setting = server === null ? null : settingNamed(server, name);
+  const effective = setting === null ? null : showValue(setting);
+  const { value, reason } = keepingSlots(suggestion, effective ?? desired?.value ?? null);
   const isSame = setting !== null && isInEffect({ value, from: "cluster" }, setting) === true;
   return {
     name,
     value,
     desired: desired?.value ?? null,
-    effective: setting === null ? null : showValue(setting),
+    effective,
     isDifferent: !isSame && desired?.value !== value,
     needsRestart: setting?.context === "postmaster" && !isSame,
     reason,

@@ -24,8 +24,11 @@ const FullSpecSchema = t.Object(
     spec: SpecBodySchema,
     initialize: orNull(
       t.Object(
-        { encoding: t.String(), locale: t.String(), walSegmentMb: t.Integer() },
-        { description: "As a server reports it. Null: the cluster has no data" },
+        { encoding: t.String(), locale: t.String(), walSegmentMb: t.Integer(), tune: t.Optional(t.String()) },
+        {
+          description:
+            "As a server reports it, with the workload that it was tuned for. Null: the cluster has no data",
+        },
       ),
     ),
     link: orNull(
@@ -64,6 +67,7 @@ export const fullSpecRoutes = [
     answers: { 200: FullSpecSchema },
     async show({ ports, snapshot, state, caller }) {
       const origin = await originOf(ports, snapshot);
+      const tune = state.initialization?.options.tune;
       return {
         name: state.name,
         spec: {
@@ -74,6 +78,7 @@ export const fullSpecRoutes = [
           encoding: origin.encoding,
           locale: origin.locale,
           walSegmentMb: origin.walSegmentMb,
+          ...(tune && { tune }),
         },
         link: describeLink(state),
         source: describeSource(state),

@@ -11,12 +11,12 @@ import { SpecBodySchema } from "./spec-body.ts";
 const line = (description: string) => t.String({ maxLength: 4096, pattern: ONE_LINE, description });
 const inFile = t.Object({ file: line("a path") }, { ...closed, description: "{file: PATH}" });
 const { hosts, slot } = SourceSchema.properties;
-const { encoding, locale, walSegmentMb, primary } = InitializeRequestSchema.properties;
+const { encoding, locale, walSegmentMb, primary, tune } = InitializeRequestSchema.properties;
 
 const SiteSchema = t.Object(
   {
     ...SpecBodySchema.properties,
-    initialize: t.Optional(t.Object({ encoding, locale, walSegmentMb, primary }, closed)),
+    initialize: t.Optional(t.Object({ encoding, locale, walSegmentMb, primary, tune }, closed)),
     follow: t.Optional(
       t.Union(
         [

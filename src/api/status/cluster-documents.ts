@@ -3,6 +3,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { SEVERITIES, WARNING_CODES } from "../../cluster/monitoring/warning-codes.ts";
+import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { CohortSchema, DurabilitySchema, zoneName } from "../failover/policy-documents.ts";
@@ -192,6 +193,15 @@ export const InitializeRequestSchema = t.Object(
           default: DEFAULT_WAL_SEGMENT_MB,
           description:
             "Size of a WAL file in MB. A promotion copies one, and standbys receive it again. Larger ones are fewer to archive, and fewer to rename as spare at a failover",
+        },
+      ),
+    ),
+    tune: t.Optional(
+      t.Union(
+        WORKLOADS.map((each) => t.Literal(each)),
+        {
+          description:
+            "Start with the values of `GET /v1/parameters/suggest` for this workload. They go into the new data's postgresql.conf, so the spec's parameters override them. Left out: PostgreSQL's defaults",
         },
       ),
     ),

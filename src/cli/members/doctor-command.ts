@@ -1,10 +1,12 @@
 import { existsSync } from "node:fs";
 import { Command } from "@commander-js/extra-typings";
+import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { openClient, outputOption, printResult } from "../client/client-command.ts";
 import { findSocket } from "../client/connection.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import type { HostFinding } from "./host-finding.ts";
 
 /** `guacamole doctor` */
@@ -12,7 +14,7 @@ export function doctorCommand(ports: CliPorts) {
   return new Command("doctor")
     .summary("check this host, and the cluster's readiness for production")
     .description(
-      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain. That list is advice, and does not affect the exit code. The command changes nothing and contacts no other host. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
+      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG)
@@ -26,6 +28,8 @@ export function doctorCommand(ports: CliPorts) {
 }
 
 const ANSWER_MS = 5_000;
+/** These are suggested from 4 GB of memory on. */
+const LARGE_BUFFERS_MB = 1024;
 
 /** Asks only this host's member. Nothing is said where there is no cluster yet, as when a new file is validated. */
 async function examineCluster(ports: CliPorts, config: string | undefined): Promise<readonly HostFinding[]> {
@@ -34,7 +38,8 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     const socket = await findSocket(ports, { config });
     if (!existsSync(socket)) return [];
     const client = await openClient(ports, { socket });
-    const { lacks } = await client.get("/v1/production", { deadlineMs: ANSWER_MS });
+    const production = await client.get("/v1/production", { deadlineMs: ANSWER_MS });
+    const lacks = production.lacks.concat((await smallBuffers(client)) ?? []);
     const detail = "no gaps were found in the setup; 'guacamole status' shows current failures";
     if (lacks.length === 0) return [{ subject, state: "good", detail, hint: null }];
     return lacks.map(({ code, text, command, note }) => ({
@@ -52,6 +57,23 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     const detail = `the cluster's setup could not be checked: ${error.message}`;
     return [{ subject, state: "doubtful", detail, hint: null }];
   }
+}
+
+/** Null also for a value in the spec, which is somebody's choice, and while a member that may be the smallest is silent. */
+async function smallBuffers(client: Client) {
+  const answer = await client.get("/v1/parameters/suggest", { deadlineMs: ANSWER_MS }).catch((error) => {
+    // Without a running primary there is nothing to compare, and the other gaps are still to be listed.
+    if (!(error instanceof CliError)) throw error;
+  });
+  const buffers = answer?.suggestions.find(({ name }) => name === "shared_buffers");
+  if (buffers?.effective !== "128MB" || buffers.desired !== null || answer?.unseen.length !== 0) return null;
+  if ((megabytesOf(buffers.value) ?? 0) < LARGE_BUFFERS_MB) return null;
+  return {
+    code: "buffers",
+    text: "PostgreSQL runs with its default of 128 MB of shared_buffers, although each member has 4 GB of memory or more.",
+    command: `guacamole config set shared_buffers=${buffers.value} --restart`,
+    note: "That is a quarter of the smallest member's memory; give a container its limit first. 'guacamole config suggest' has more values.",
+  };
 }
 
 const SIGNS: Readonly<Record<HostFinding["state"], string>> = { good: "ok", doubtful: "!", wrong: "WRONG" };

@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { SuggestionsDocument } from "../../api/parameters/suggest-routes.ts";
 import { renderBytes } from "../../base/byte-size.ts";
+import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
@@ -14,13 +15,11 @@ export function suggestCommand(ports: CliPorts) {
   return clientCommand("suggest")
     .summary("suggest parameters for the members' memory, cores and disks")
     .description(
-      "Suggests starting values, each with its reason, next to the active ones. They are sized for the smallest member, because any member can become primary; with --member they are sized for that member. Treat them as a starting point: measure and adjust. Nothing changes without --apply.",
+      "Suggests starting values, each with its reason, next to the active ones. They are sized for the smallest member, because any member can become primary, and members on one host share it; with --member they are sized for that member. Treat them as a starting point: measure and adjust. Nothing changes without --apply.",
     )
     .option("--member <member>", "for this member only, without parameters that must be equal on all")
     .addOption(
-      new Option("--workload <kind>", "the type of workload")
-        .choices(["web", "oltp", "analytics", "mixed"] as const)
-        .default("mixed" as const),
+      new Option("--workload <kind>", "the type of workload").choices(WORKLOADS).default("mixed" as const),
     )
     .option("--connections <number>", "expected number of connections", parseConnections)
     .option("--apply", "set the suggested values, checked like 'guacamole config set'")

@@ -35,6 +35,7 @@ interface InitializeBlock {
   readonly encoding?: string;
   readonly locale?: string;
   readonly walSegmentMb?: number;
+  readonly tune?: string;
   readonly primary?: string;
 }
 

@@ -1,5 +1,6 @@
 import { Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import {
   clientCommand,
   formatResult,
@@ -42,19 +43,24 @@ export function initCommand(ports: CliPorts) {
       Number,
       4,
     )
+    .addOption(
+      new Option("--tune <workload>", "start with the values of 'config suggest' for this workload").choices(
+        WORKLOADS,
+      ),
+    )
     .option("-f, --file <file>", "apply this YAML spec before PostgreSQL starts; '-' reads standard input")
     .addOption(
       new Option(
         "--follow <conninfo>",
         "create a standby cluster of a remote primary: its hosts, user and sslmode, as for psql",
-      ).conflicts(["encoding", "locale", "walSegmentMb", "file"]),
+      ).conflicts(["encoding", "locale", "walSegmentMb", "tune", "file"]),
     )
     .addOption(slotOption())
     .addOption(passwordFileOption());
   return withWait(command)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole init\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8\n  guacamole init --follow host=10.1.0.1,10.1.0.2 --password-file source.password",
+      "\nExamples:\n  guacamole init\n  guacamole init --tune oltp\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8\n  guacamole init --follow host=10.1.0.1,10.1.0.2 --password-file source.password",
     )
     .action(async (options) => {
       if (options.follow !== undefined) {
@@ -70,8 +76,8 @@ export function initCommand(ports: CliPorts) {
       // The file is read first, so that an error in it leaves the cluster untouched.
       const file = options.file === undefined ? null : await readSpecFile(options.file);
       const client = await openClient(ports, options);
-      const { primary, encoding, locale, walSegmentMb } = options;
-      const body = { encoding, locale, walSegmentMb, primary };
+      const { primary, encoding, locale, walSegmentMb, tune } = options;
+      const body = { encoding, locale, walSegmentMb, primary, tune };
       if (file === null) {
         const begun = await client.post("/v1/cluster/initialize", { body: checkedByServer(body) });
         return finishOperation(ports, client, begun, options);

@@ -5,9 +5,12 @@
  * @see https://www.postgresql.org/docs/current/runtime-config-resource.html
  */
 import type { MachineFacts } from "./machine-facts.ts";
+import type { Parameters } from "./parameters.ts";
+import { megabytesOf } from "./wal-sizes.ts";
 
 /** `web`: many short queries. `oltp`: many short changes. `analytics`: few long queries over much data. */
-export type Workload = "web" | "oltp" | "analytics" | "mixed";
+export const WORKLOADS = ["web", "oltp", "analytics", "mixed"] as const;
+export type Workload = (typeof WORKLOADS)[number];
 
 export interface Suggestion {
   readonly name: string;
@@ -20,6 +23,8 @@ export interface Suggestion {
 const KB = 1024;
 const MB = 1024 * KB;
 const GB = 1024 * MB;
+
+const SLOT_LIMIT = "max_slot_wal_keep_size";
 
 /** Connections if none are given. */
 export const CONNECTIONS: Readonly<Record<Workload, number>> = {
@@ -36,6 +41,13 @@ const WAL_BYTES: Readonly<Record<Workload, number>> = {
   analytics: 16 * GB,
   mixed: 4 * GB,
 };
+
+/** Members on one host each get an equal part of its memory and of its disk. @param all includes `facts`. */
+export function shareOf(facts: MachineFacts, all: readonly MachineFacts[]): MachineFacts {
+  const { memoryId, memoryBytes, diskBytes } = facts;
+  const sharedBy = memoryId === undefined ? 1 : all.filter((each) => each.memoryId === memoryId).length;
+  return { ...facts, memoryBytes: memoryBytes / sharedBy, diskBytes: diskBytes / sharedBy };
+}
 
 /** The smaller resources of two machines, because every member may become primary. */
 export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
@@ -63,12 +75,35 @@ export function suggestParameters(
   ];
 }
 
+/** The suggestions for a cluster that has no data yet. @param own the spec's parameters for the cluster, which override them. */
+export function firstParameters(
+  facts: MachineFacts,
+  workload: Workload,
+  segmentMb: number,
+  own: Parameters = {},
+): Parameters {
+  const suggested = suggestParameters(facts, workload, Number(own["max_connections"]) || undefined);
+  // PostgreSQL does not start with less than two segments, so initdb's own size stays then.
+  const fitting = suggested.filter(
+    ({ name, value }) => !name.endsWith("_wal_size") || (megabytesOf(value) ?? 0) >= 2 * segmentMb,
+  );
+  return Object.fromEntries(fitting.map(({ name, value }) => [name, value]));
+}
+
+/** A running server loses a slot that is beyond a lower limit, so that is not suggested. @param present -1 is no limit. */
+export function keepingSlots(suggestion: Suggestion, present: string | null): Suggestion {
+  if (suggestion.name !== SLOT_LIMIT || present === null) return suggestion;
+  const isLower = present === "-1" || (megabytesOf(suggestion.value) ?? 0) < (megabytesOf(present) ?? 0);
+  const reason = `the disk has room for ${suggestion.value}, but a lower limit can invalidate a slot: see 'guacamole slot list' first`;
+  return isLower ? { name: SLOT_LIMIT, value: present, reason } : suggestion;
+}
+
 function ofMemory(
   { memoryBytes, isMemoryLimited }: MachineFacts,
   workload: Workload,
   connections: number,
 ): readonly Suggestion[] {
-  const whose = isMemoryLimited ? "the container's limit" : "the memory";
+  const whose = isMemoryLimited ? "the memory limit per member" : "the memory per member";
   const sharedBytes = Math.max(32 * MB, memoryBytes / 4);
   const maintenanceBytes = Math.min(2 * GB, memoryBytes / (workload === "analytics" ? 8 : 16));
   // A query can sort and hash several times at once, in several processes.
@@ -85,12 +120,6 @@ function ofMemory(
       name: "shared_buffers",
       value: size(sharedBytes),
       reason: `a quarter of ${whose} (${size(memoryBytes)}): the kernel caches files as well`,
-    },
-    {
-      name: "wal_buffers",
-      value: size(Math.min(16 * MB, sharedBytes / 32)),
-      reason:
-        "what PostgreSQL would choose with 16 MB WAL segments; its automatic value is at most one segment, and guacamole's default segment is 4 MB",
     },
     {
       name: "effective_cache_size",
@@ -167,6 +196,12 @@ function ofWal({ diskBytes }: MachineFacts, workload: Workload): readonly Sugges
       name: "min_wal_size",
       value: size(Math.max(80 * MB, maxBytes / 4)),
       reason: "a quarter of max_wal_size: reusing WAL files is cheaper than creating new ones",
+    },
+    {
+      name: SLOT_LIMIT,
+      value: size(Math.max(256 * MB, diskBytes / 5)),
+      reason:
+        "a fifth of the disk: a slot outlasts a long outage of its consumer, and does not fill the disk",
     },
     {
       name: "checkpoint_timeout",

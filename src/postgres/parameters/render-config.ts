@@ -31,6 +31,8 @@ export interface ConfigPlaces {
   readonly keepsOldWal?: boolean;
   /** It raises `wal_keep_size` for other members, or is empty. Absent: this server is no member's. */
   readonly keptWalFile?: string;
+  /** It has the default of `wal_buffers` for the present start, or is empty. Absent: this server is no member's. */
+  readonly walBuffersFile?: string;
   /** Included in place of a base file that PostgreSQL rejects. */
   readonly baseStandIn?: string | null;
   /** The base file's `dynamic_library_path`, while workers are held. */
@@ -245,6 +247,8 @@ export function renderCommandLine(settings: ManagedSettings, places: ConfigPlace
 /** The text of our `postgresql.conf`. */
 export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPlaces): string {
   const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
+  const include = (file?: string) =>
+    file === undefined ? [] : [`include_if_exists = ${quoteSetting(file)}`];
   const parameters = sortedParameters(settings);
   const libraryPath = settings.parameters?.[LIBRARY_PATH] ?? places.baseLibraryPath;
   return [
@@ -252,8 +256,9 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     "",
     "# Defaults: the base file may change them.",
     ...DEFAULTS.map(line),
+    ...include(places.walBuffersFile),
     "",
-    `include_if_exists = ${quoteSetting(places.baseStandIn ?? `${places.dataDirectory}/postgresql.conf`)}`,
+    ...include(places.baseStandIn ?? `${places.dataDirectory}/postgresql.conf`),
     "",
     ...(parameters.length === 0
       ? []
@@ -276,7 +281,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     ...(settings.holdsWorkers === true
       ? [line([LIBRARY_PATH, heldLibraryPath(places.configFile, libraryPath)])]
       : []),
-    ...(places.keptWalFile === undefined ? [] : [`include_if_exists = ${quoteSetting(places.keptWalFile)}`]),
+    ...include(places.keptWalFile),
     "",
   ].join("\n");
 }

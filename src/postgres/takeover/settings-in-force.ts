@@ -10,7 +10,7 @@ import type {
 import { textOf } from "../../cluster/takeover/settings.ts";
 
 /** Where a server that is ours already is asked: what guacamole sets there is nobody's setting. */
-const OUR_FILE = "'%.guacamole/postgresql.conf'";
+const OUR_FILES = "'%.guacamole/(postgresql|wal-buffers).conf'";
 
 /**
  * `reset_val`, because `setting` goes through a hook: it is 0 for keepalives on a Unix socket, and `(disabled)` for an `archive_command` that is
@@ -21,14 +21,14 @@ const OUR_FILE = "'%.guacamole/postgresql.conf'";
 export const PARAMETERS_QUERY = `
   WITH files AS (
     SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, sourcefile FROM pg_file_settings
-    WHERE name IS NOT NULL AND sourcefile NOT LIKE ${OUR_FILE} ORDER BY lower(name), seqno DESC
+    WHERE name IS NOT NULL AND sourcefile NOT SIMILAR TO ${OUR_FILES} ORDER BY lower(name), seqno DESC
   ), typed AS (
     SELECT DISTINCT ON (1) lower(replace(found[1], '-', '_')) AS name, found[2] AS setting
     FROM regexp_matches(coalesce(pg_read_file('postmaster.opts', 0, 1000000, true), ''), '"(?:--|-c ?)?(\\w[\\w.-]*)=([^"]*)"', 'g')
       WITH ORDINALITY AS options (found, place) ORDER BY 1, place DESC
   ), known AS (
     SELECT lower(name) AS name, reset_val AS setting, boot_val AS built_in, unit, vartype AS type, enumvals AS choices,
-      CASE WHEN sourcefile LIKE ${OUR_FILE} THEN 'guacamole' ELSE source END AS source, sourcefile
+      CASE WHEN sourcefile SIMILAR TO ${OUR_FILES} THEN 'guacamole' ELSE source END AS source, sourcefile
     FROM pg_settings WHERE context <> 'internal'
   ), of_applications AS (
     SELECT name, current_setting(name, true), '', NULL, 'string', NULL::text[], CASE

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from "no
 import { availableParallelism, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import { hostTime } from "../process/host-time.ts";
 
 export interface MachinePlaces {
   /** `/sys`. */
@@ -15,14 +16,14 @@ const HERE: MachinePlaces = { sys: "/sys", cgroupFile: "/proc/self/cgroup" };
 
 /** It never throws for unknown values. For a missing directory the nearest existing parent counts. */
 export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE): MachineFacts {
-  const physical = totalmem();
   const limit = memoryLimit(places);
-  const memoryBytes = Math.min(physical, limit ?? physical);
   const standing = nearestExisting(dataDirectory);
   const { blocks, bsize } = statfsSync(standing);
   return {
-    memoryBytes,
-    isMemoryLimited: memoryBytes < physical,
+    memoryBytes: limit?.bytes ?? totalmem(),
+    isMemoryLimited: limit !== null,
+    // A control group has the same inode in every container, whatever its path is there.
+    memoryId: `${hostTime().bootId}/${limit === null ? "" : statSync(dirname(limit.file)).ino}`,
     cores: Math.max(
       1,
       Math.floor(Math.min(availableParallelism(), coreLimit(places) ?? Number.POSITIVE_INFINITY)),
@@ -37,17 +38,17 @@ export function nearestExisting(path: string): string {
   return existsSync(path) || path === dirname(path) ? path : nearestExisting(dirname(path));
 }
 
-/** The smallest limit of this control group and its parents. Null: there is none. */
-function memoryLimit({ sys, cgroupFile }: MachinePlaces): number | null {
+/** The smallest limit of this control group and its parents. Null: none is below the host's memory. */
+function memoryLimit({ sys, cgroupFile }: MachinePlaces): { file: string; bytes: number } | null {
   const { unified, memory } = cgroupsIn(cgroupFile);
   const files = [
     ...upwards(unified).map((path) => join(sys, "fs/cgroup", path, "memory.max")),
     ...upwards(memory).map((path) => join(sys, "fs/cgroup/memory", path, "memory.limit_in_bytes")),
   ];
   const limits = files
-    .map((file) => Number(read(file)))
-    .filter((limit) => limit > 0 && Number.isFinite(limit));
-  return limits.length === 0 ? null : Math.min(...limits);
+    .map((file) => ({ file, bytes: Number(read(file)) }))
+    .filter(({ bytes }) => bytes > 0 && bytes < totalmem());
+  return limits.sort((a, b) => a.bytes - b.bytes)[0] ?? null;
 }
 
 /** Cores that can be used at once. Null: all. */

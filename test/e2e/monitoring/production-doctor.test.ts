@@ -4,6 +4,7 @@ import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { HostFinding } from "../../../src/cli/members/host-finding.ts";
+import { machineFacts } from "../../../src/supervisor/parameters/machine.ts";
 import { addPgBackRest, DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { addApiPort, type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { pgBouncerProgram } from "../../support/pooler/pgbouncer.ts";
@@ -69,7 +70,8 @@ describeLife(
       expect(await findings(life)).toEqual([]);
       await life.bringUp("orders");
       await untilLine(life, "pool-mode", true);
-      expect((await findings(life)).map(({ code }) => code)).toEqual([
+      // Whether the buffers are named depends on the memory of this machine.
+      expect((await findings(life)).flatMap(({ code }) => (code === "buffers" ? [] : code))).toEqual([
         "rehearsed-backup",
         "somebody-told",
         "tls",
@@ -77,6 +79,9 @@ describeLife(
         "failure-domains",
       ]);
     });
+
+    if (machineFacts("/").memoryBytes >= 3 * 4 * 1024 ** 3)
+      part("the command for buffers removes its line", (life) => mend(life, "buffers"));
 
     for (const code of ["tls", "pool-mode", "failure-domains", "rehearsed-backup"])
       part(`the command for ${code} removes its line`, (life) => mend(life, code));

@@ -255,5 +255,27 @@ describeLife(
       const seen = await parametersOf(m1, "effective_cache_size");
       expect(seen.parameters[0]?.members[1]).toMatchObject({ member: "m2", desiredFrom: "member" });
     });
+
+    part(
+      "wal_buffers follows shared_buffers beyond one segment at a start, unless it is set",
+      async (life) => {
+        const standby = life.cluster.member((await life.primary()).name === "m1" ? "m3" : "m1");
+        const pending =
+          "SELECT string_agg(name, ',') FROM pg_settings WHERE pending_restart AND name LIKE '%_buffers'";
+        await config(life, standby, "set", "shared_buffers=256MB", "--member", standby.name);
+        await life.until(
+          "only shared_buffers is pending",
+          async () => (await life.sql(standby, pending)) === "shared_buffers",
+        );
+        await restart(life, standby);
+        expect([await shown(life, standby, "wal_buffers"), await life.sql(standby, pending)]).toEqual([
+          "8MB",
+          "",
+        ]);
+        await config(life, standby, "set", "wal_buffers=2MB", "--member", standby.name);
+        await restart(life, standby);
+        expect(await shown(life, standby, "wal_buffers")).toBe("2MB");
+      },
+    );
   },
 );

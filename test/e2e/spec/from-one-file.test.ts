@@ -22,6 +22,8 @@ const PARAMETERS = {
   "pg_stat_statements.max": 2_000,
 };
 
+const TUNED = "SELECT current_setting('shared_buffers') <> '128MB', current_setting('checkpoint_timeout')";
+
 function apply(life: ClusterLife, spec: object, ...more: readonly string[]) {
   const [m1] = life.cluster.members as readonly [LocalMember];
   const file = join(m1.directory, "spec.yaml");
@@ -79,13 +81,14 @@ describeLife(
       });
       expect(applied).toMatchObject({ exitCode: 0, stdout: expect.not.stringContaining("restart") });
       // With segments of this size the usual `min_wal_size` is too small.
-      const options = ["--locale", "C", "--encoding", "LATIN1", "--wal-segment-mb", "64"];
+      const options = ["--locale", "C", "--encoding", "LATIN1", "--wal-segment-mb", "64", "--tune", "oltp"];
       expect((await life.ask(m1, "init", ...options)).exitCode).toBe(0);
       await life.untilWhole();
       const names = [...Object.keys(PARAMETERS), "archive_mode"];
       const settings = `SELECT ${names.map((name) => `current_setting('${name}')`).join(", ")}`;
       for (const member of life.cluster.members) {
         expect(await life.sql(member, settings)).toBe("logical|60|pg_stat_statements|2000|on");
+        expect(await life.sql(member, TUNED)).toBe("t|15min");
         expect(
           await life.sql(member, "SELECT count(*) FROM pg_hba_file_rules WHERE 'app' = ANY (user_name)"),
         ).toBe("1");
@@ -115,6 +118,9 @@ describeLife(
         expect(await again.sql(m1, made)).toBe("LATIN1|logical");
         expect(moved).toContain("dc: ams");
         expect((await again.ask(m1, "apply", "-f", file, "--dry-run")).exitCode).toBe(0);
+        await again.command("apply", "-f", file);
+        expect(await again.sql(m1, TUNED)).toBe("t|15min");
+        expect((await m1.api.get<ParametersDocument>("/v1/parameters")).pendingRestart).toEqual([]);
       } finally {
         await again.remove();
       }

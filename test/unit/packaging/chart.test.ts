@@ -42,8 +42,15 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     [{ members: 2 }, "/members"],
     [{ replicas: 5 }, "replicas"],
     [{ recover: ["m1"] }, "such as orders-0"],
+    [{ spec: { initialize: { tune: "oltp" } } }, "postgres.resources.limits.memory"],
+    [{ spec: "initialize: { tune: oltp }\n" }, "postgres.resources.limits.memory"],
   ])("refuses %j", (values, words) => {
     expect(render(values).error).toContain(words);
+  });
+
+  test("tunes a container that has a memory limit", () => {
+    const postgres = { resources: { limits: { memory: "2Gi" } } };
+    expect(render({ postgres, spec: { initialize: { tune: "oltp" } } }).error).toBe("");
   });
 
   test("refuses a name that no Service can have", () => {

@@ -3,12 +3,25 @@ import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
+import { ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
+import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
 import { planTakeover } from "../../../../src/cluster/takeover/plan.ts";
 import { after, linkedStates } from "../../../support/site/linked-states.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { type Fake, living, M1, OPERATOR, read, request, stateOf, statusOf, VIEWER } from "../fixture.ts";
+import {
+  type Fake,
+  living,
+  M1,
+  MACHINE,
+  OPERATOR,
+  read,
+  request,
+  stateOf,
+  statusOf,
+  VIEWER,
+} from "../fixture.ts";
 
 const FOLLOWING = { ...linkedStates().second, tokens: stateOf().tokens };
 
@@ -194,5 +207,21 @@ describe("a spec before there is data", () => {
       wording("is-mb-and-postgresql-needs", "min_wal_size", "16"),
     );
     expect((await init(8)).status).toBe(202);
+  });
+
+  test("is tuned only for new data, when every member reports its hardware and is of this release", async () => {
+    const init = async (featureLevel: number, machine: MachineFacts | null, more = {}) => {
+      const fake = living({ ...EMPTY, featureLevel });
+      fake.local = statusOf(M1, { kind: "absent" });
+      if (machine !== null) fake.hosts["describe-machine"] = () => ok(machine);
+      const { status } = await request(fake, "POST", "/v1/cluster/initialize", { tune: "web", ...more });
+      return [status, fake.state?.initialization?.options.parameters?.["shared_buffers"]];
+    };
+    const shared = { ...MACHINE, memoryBytes: 12 * 1024 ** 3, memoryId: "one host" };
+    expect(await init(8, shared)).toEqual([202, "1GB"]);
+    expect(await init(8, shared, { method: "existing" })).toEqual([422, undefined]);
+    expect(await init(8, null)).toEqual([409, undefined]);
+    expect(await init(8, MACHINE)).toEqual([409, undefined]);
+    expect(await init(7, shared)).toEqual([409, undefined]);
   });
 });

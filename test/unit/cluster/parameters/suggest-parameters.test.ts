@@ -2,7 +2,11 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
 import {
+  firstParameters,
+  keepingSlots,
+  shareOf,
   suggestParameters,
+  WORKLOADS,
   type Workload,
   weakestOf,
 } from "../../../../src/cluster/parameters/suggest-parameters.ts";
@@ -15,7 +19,6 @@ const MACHINE: MachineFacts = {
   disk: "ssd",
   diskBytes: 500 * GB,
 };
-const WORKLOADS: readonly Workload[] = ["web", "oltp", "analytics", "mixed"];
 
 function values(facts: Partial<MachineFacts> = {}, workload: Workload = "mixed", connections?: number) {
   const suggested = suggestParameters({ ...MACHINE, ...facts }, workload, connections);
@@ -46,9 +49,27 @@ describe("suggestParameters()", () => {
     });
   });
 
-  test("gives WAL the buffers that it has with PostgreSQL's own size of files", () => {
-    expect(values()["wal_buffers"]).toBe("16MB");
-    expect(values({ memoryBytes: GB })["wal_buffers"]).toBe("8MB");
+  test("sizes the limit of slots by the disk, and does not lower that of a running server", () => {
+    const name = "max_slot_wal_keep_size";
+    expect([values()[name], values({ diskBytes: 10 * GB })[name]]).toEqual(["100GB", "2GB"]);
+    const beside = (present: string) => keepingSlots({ name, value: "100GB", reason: "" }, present).value;
+    expect(["4GB", "1TB", "-1"].map(beside)).toEqual(["100GB", "1TB", "-1"]);
+  });
+
+  test("divides a host among its members", () => {
+    const [one, other] = [
+      { ...MACHINE, memoryId: "a" },
+      { ...MACHINE, memoryId: "b" },
+    ];
+    const all = [one, one, other, MACHINE, MACHINE];
+    expect(shareOf(one, all)).toMatchObject({ memoryBytes: 8 * GB, diskBytes: 250 * GB });
+    expect(all.map((each) => shareOf(each, all).memoryBytes / GB)).toEqual([8, 8, 16, 16, 16]);
+  });
+
+  test("fits a new cluster's segments and its own number of connections", () => {
+    const small = firstParameters({ ...MACHINE, diskBytes: 4 * GB }, "mixed", 64);
+    expect([small["max_wal_size"], small["min_wal_size"]]).toEqual(["409MB", undefined]);
+    expect(firstParameters(MACHINE, "mixed", 4, { max_connections: "1000" })["work_mem"]).toBe("4MB");
   });
 
   test("depends on the workload and the number of connections", () => {

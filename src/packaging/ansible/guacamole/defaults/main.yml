@@ -14,6 +14,7 @@ guacamole_pooler_first_mode: session
 # Required: the cluster secret, the same on every host and at least 20 characters long: openssl rand -hex 32
 guacamole_secret: ""
 # The spec (desired state), as a file on the control machine. Empty: none is applied.
+# With `initialize: {tune: oltp}` in it, a new cluster starts with parameters that fit its hardware.
 guacamole_spec_file: ""
 # A directory on the control machine. Each /etc/guacamole/secrets/NAME that a host's files refer to is copied from it. Empty: nothing is copied.
 guacamole_secrets_dir: ""

@@ -1,0 +1,36 @@
+/** Asks the members for their hardware, which suggested parameters are sized for. */
+import type { Member } from "../../cluster/member.ts";
+import { DESCRIBE_MACHINE } from "../../cluster/parameters/calls.ts";
+import { shareOf, weakestOf } from "../../cluster/parameters/suggest-parameters.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+
+/**
+ * `weakest` is the smallest share of a host that a member has.
+ *
+ * @param only the member that is meant. The others are asked too, since they may run on its host.
+ * @throws {ApiProblem} 503 if no member reports its hardware.
+ */
+export async function askMachines(ports: ApiPorts, state: ClusterState, only: Member | null = null) {
+  const members = new Set(stayingDataMembers(state).concat(only ?? []));
+  const answers = await Promise.all(
+    [...members].map(async ({ id, name }) => ({
+      member: name,
+      answer: await ports.ask(id, DESCRIBE_MACHINE, null),
+    })),
+  );
+  const all = answers.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
+  const meant = answers.filter(({ member }) => only === null || member === only.name);
+  const machines = meant.flatMap(({ member, answer }) => (answer.ok ? [{ member, ...answer.value }] : []));
+  const unseen = meant.flatMap(({ member, answer }) => (answer.ok ? [] : [{ member, why: answer.error }]));
+  if (machines.length === 0)
+    throw new ApiProblem({
+      status: 503,
+      code: "member-unreachable",
+      detail: `No member reports its hardware: ${unseen.map(({ member, why }) => `${member}: ${why}`).join("; ")}.`,
+      hint: "Try again when a member runs: 'guacamole status' shows their state.",
+    });
+  return { weakest: machines.map((each) => shareOf(each, all)).reduce(weakestOf), machines, unseen };
+}
