@@ -18,6 +18,7 @@ import type { ListenersReport } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
 import type { CopyTrouble } from "./replication/copies.ts";
+import type { CacheStatus } from "./replication/hot-blocks.ts";
 import type { KeptWalReport } from "./replication/kept-wal.ts";
 import type { LateStatus } from "./replication/late-status.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
@@ -169,6 +170,10 @@ export interface MemberStatus
   readonly crowding?: Crowding;
   /** Only from a primary: why it may miss a pooled client's failed `DEALLOCATE`. Absent: it does not, or does not look. */
   readonly unwatched?: string;
+  /** When this primary last listed its hot blocks, by its wall clock. Absent: it has no list. */
+  readonly hotBlocksAt?: string;
+  /** How much of that list this standby has in memory. Absent: it has no list to read. */
+  readonly cache?: CacheStatus;
   /** Side loops that have been failing for a while. Absent: there are none, or an older release. */
   readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */

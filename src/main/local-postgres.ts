@@ -23,6 +23,7 @@ import { readBackends } from "../postgres/pooler/backends.ts";
 import { idleAmong } from "../postgres/pooler/idle-sessions.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
+import { type ListedBuffers, listBuffers } from "../postgres/replication/list-buffers.ts";
 import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
@@ -116,6 +117,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly linkRole: LinkRole;
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
   readonly idAges: () => Promise<IdAges>;
+  readonly listBuffers: () => Promise<ListedBuffers>;
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
   readonly serverUsers: (deadlineMs: number) => Promise<ServerUsers>;
@@ -157,6 +159,7 @@ export function ownPostgres(
     linkRole: new LinkRole(place),
     idleAmong: (pids) => idleAmong(place, probe.home, pids),
     idAges: () => readIdAges(place, probe.home),
+    listBuffers: () => listBuffers(place, probe.home),
     releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
     serverUsers: (deadlineMs) => readServerUsers(place, probe.home, deadlineMs),

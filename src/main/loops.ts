@@ -15,10 +15,12 @@ import { DeallocateWatch } from "../agent/pooler/deallocate-watch.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
+import { HotListLoop } from "../agent/replication/hot-list-loop.ts";
 import { KeepLoop } from "../agent/replication/keep-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
+import { WarmLoop } from "../agent/replication/warm-loop.ts";
 import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
@@ -68,7 +70,7 @@ export interface LoopParts {
 
 /** Beside the list, those of it that others ask. */
 export interface DeclaredLoops
-  extends Pick<CalledMember, "catalogLoop" | "notifier" | "pooler" | "retention" | "trials"> {
+  extends Pick<CalledMember, "catalogLoop" | "hotList" | "notifier" | "pooler" | "retention" | "trials"> {
   readonly loops: readonly SideLoop[];
   readonly outageWatch: OutageWatch;
   readonly scrapes: ScrapeWatch;
@@ -117,11 +119,12 @@ export function declareLoops(
     canUseAddresses,
   });
   const obstacles = new ObstacleWatch({ ...self, names, local }).loops;
-  if (local === null)
-    return { ...asked, loops: [...ofEveryMember, ...obstacles], catalogLoop: null, pooler: null };
+  const withoutData = { catalogLoop: null, hotList: null, pooler: null };
+  if (local === null) return { ...asked, ...withoutData, loops: [...ofEveryMember, ...obstacles] };
   const { supervisor, probe, backupTool, newCatalog } = local;
   const subscriptionWatch = new SubscriptionWatch({ ...self, catalog: newCatalog() });
   const catalogLoop = new CatalogLoop({ ...self, catalog: newCatalog(), watch: subscriptionWatch });
+  const hotList = new HotListLoop({ ...self, ...local });
   const host = config.pooler;
   const access = new AccessKeeper({ ...self, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
@@ -164,6 +167,8 @@ export function declareLoops(
     new KeepLoop({ ...self, supervisor, server: probe }),
     new SlotLoop({ ...self, server: probe }),
     new LogicalSlotLoop({ ...self, server: probe }),
+    hotList,
+    new WarmLoop({ ...self, supervisor, ask }),
     ...obstacles,
     catalogLoop,
     new PowerfulRolesLoop({ ...self, catalog: newCatalog() }),
@@ -172,5 +177,5 @@ export function declareLoops(
     new CrowdWatch({ ...self, supervisor, server: probe }),
     new DatabaseWatch({ ...self, server: probe }),
   ];
-  return { ...asked, loops, catalogLoop, pooler };
+  return { ...asked, loops, catalogLoop, hotList, pooler };
 }

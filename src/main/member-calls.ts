@@ -4,6 +4,7 @@ import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import type { OwnMember } from "../agent/own-member.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
+import type { HotListLoop } from "../agent/replication/hot-list-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { sourceQuestion } from "../agent/site/source-watch.ts";
 import type { TrialLoop } from "../agent/site/trial-loop.ts";
@@ -47,6 +48,7 @@ export interface CalledMember extends OwnMember {
   readonly supervisor: SupervisorLink | null;
   readonly local: OwnPostgres | null;
   readonly catalogLoop: CatalogLoop | null;
+  readonly hotList: HotListLoop | null;
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
@@ -237,6 +239,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return null;
   },
 
+  "hot-blocks": async ({ hotList }, { from }) => requirePostgres(hotList).partsFrom(from),
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "foresee-publications": ({ catalogLoop }, changes) => requirePostgres(catalogLoop).foresee(changes),
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,

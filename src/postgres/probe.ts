@@ -72,6 +72,7 @@ import {
   writeLittle,
 } from "./probe-session.ts";
 import { freeReplay } from "./replication/free-replay.ts";
+import { TURNOVER_QUERY } from "./replication/list-buffers.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
@@ -347,6 +348,11 @@ export class Probe {
   /** Who has the WAL senders and connections. Rejects if it took too long. */
   crowd(deadlineMs: number): Promise<Crowd> {
     return this.#askRow(CROWD_QUERY, [], deadlineMs);
+  }
+
+  /** Counts the blocks that were read and the rows that were written. Rejects if it took too long. */
+  async turnover(deadlineMs: number): Promise<number> {
+    return (await this.#askRow<{ turnover: number }>(TURNOVER_QUERY, [], deadlineMs)).turnover;
   }
 
   keepSettings(deadlineMs: number): Promise<KeepSettings> {

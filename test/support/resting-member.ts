@@ -167,6 +167,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null, changedRows: 0, holdingSlots: [] };
     },
+    listBuffers: () => Promise.reject(new Error("no standby is kept warm")),
     releaseHorizon: () => Promise.reject(new Error("no slot has a horizon")),
     settings: { listenAddresses: "", port: 1, socketDirectory: "" },
     hashSettings: () => "",

@@ -194,6 +194,11 @@ export const memberSlots = t.Boolean({
     "Absent: members retain the WAL that another member needs while it is running or was stopped on purpose, as far as disk space allows. True: replication slots also retain it for a lost member, up to `max_slot_wal_keep_size`. False: only `wal_keep_size` applies",
 });
 
+export const warmStandbys = t.Boolean({
+  description:
+    "Standbys that may become primary keep the primary's hot blocks in the kernel's cache. It needs PostgreSQL's module `pg_buffercache`. Absent: false",
+});
+
 export const DelaySchema = t.Object(
   {
     ms: t.Integer({
@@ -229,6 +234,7 @@ export const TopologySchema = t.Object(
     memberSlots: t.Boolean({
       description: "Replication slots keep WAL for members, also for one that is lost",
     }),
+    warmStandbys: t.Optional(warmStandbys),
     keepsWal: t.Optional(
       t.Boolean({
         description: "Members raise `wal_keep_size` while another one needs more. Absent: an older release",
@@ -282,6 +288,7 @@ export const TopologyChangeSchema = t.Object(
     delays: t.Optional(delaysOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
     memberSlots: t.Optional(orNull(memberSlots)),
+    warmStandbys: t.Optional(warmStandbys),
     preferredZone: t.Optional(orNull(placementFields.preferredZone)),
     returnAfterMs: t.Optional(orNull(placementFields.returnAfterMs)),
     durability: t.Optional(DurabilityChangeSchema),

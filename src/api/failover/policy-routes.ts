@@ -143,6 +143,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     timing: effectiveTiming(snapshot.state),
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
     memberSlots: spec.replication?.memberSlots ?? false,
+    ...(spec.replication?.warmStandbys && { warmStandbys: true }),
     ...(snapshot.state.featureLevel < 7 ? {} : { keepsWal: keepsWalForMembers(snapshot.state) }),
     notice: noticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),

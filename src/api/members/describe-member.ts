@@ -70,6 +70,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     pendingRestart: [...(status?.pendingRestart ?? [])],
     certificates: describeCertificates(status),
     syslog: status?.syslog === undefined ? null : { ...status.syslog },
+    ...(isHeard && status?.cache !== undefined ? { cache: status.cache } : {}),
     postgresVersion: isHeard && postgres !== undefined && "version" in postgres ? postgres.version : null,
     version: status?.version ?? null,
     release: status?.release ?? null,

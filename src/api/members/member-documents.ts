@@ -185,6 +185,17 @@ export const MemberSchema = t.Object(
         { description: "How the audit trail is sent to the host's syslog daemon. Null: none is configured" },
       ),
     ),
+    cache: t.Optional(
+      t.Object(
+        {
+          listedAt: t.String({ description: "When the primary listed its hot blocks" }),
+          wantedBytes: t.Number({ description: "The listed blocks that this standby has, and has room for" }),
+          cachedBytes: t.Number({ description: "Those of them that it last found in the kernel's cache" }),
+          isMemoryShort: t.Boolean({ description: "The coldest blocks of the list are left out" }),
+        },
+        { description: "How warm this standby is (`warmStandbys`). Absent: it has no list to read" },
+      ),
+    ),
     postgresVersion: orNull(
       t.String({
         description: "The running server's version, such as `17.5`. Null: not running, or unknown",

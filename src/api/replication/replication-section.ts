@@ -23,6 +23,7 @@ import {
   type TopologyChange,
   upstreamName,
   upstreamsOf,
+  warmStandbys,
 } from "../failover/policy-documents.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { closed, orNull } from "../http/schema.ts";
@@ -39,16 +40,18 @@ export const replication = section("replication", {
         upstreams: t.Optional(upstreamsOf(upstreamName)),
         delays: t.Optional(delaysOf(DelaySchema)),
         cloneRateMax: t.Optional(cloneRateMax),
+        warmStandbys: t.Optional(warmStandbys),
       },
       { ...closed, description: "Replication slots, cascading replication and delayed standbys" },
     ),
   ),
   whileUnset: () => ({}),
-  show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
+  show: ({ slots = [], memberSlots, upstreams, cloneRateMax, warmStandbys, delays }) => ({
     slots: [...slots],
     ...(memberSlots === undefined ? {} : { memberSlots }),
     ...(upstreams === undefined ? {} : { upstreams }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
+    ...(warmStandbys === undefined ? {} : { warmStandbys }),
     ...(delays === undefined ? {} : { delays: describeDelays(delays) }),
   }),
   read: ({ memberSlots, ...sent }, { state }) =>
@@ -84,7 +87,7 @@ type Changes<T> = Readonly<Record<string, T | null>>;
 /** Null removes an entry. */
 export function changedReplication(
   { spec: { replication = {} }, members, featureLevel }: ClusterState,
-  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
+  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots" | "warmStandbys">,
 ): ReplicationSpec {
   const { cloneRateMax: present, memberSlots, ...others } = replication;
   const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
@@ -98,6 +101,7 @@ export function changedReplication(
   };
   return {
     ...others,
+    ...(change.warmStandbys === undefined ? {} : { warmStandbys: change.warmStandbys }),
     ...(cloneRateMax == null ? {} : { cloneRateMax }),
     ...storedMemberSlots(
       { featureLevel },

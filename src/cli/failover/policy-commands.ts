@@ -149,6 +149,7 @@ function setOptions() {
         "auto: keep WAL for members that run or are stopped on purpose; yes: also for lost ones, up to max_slot_wal_keep_size; no: only wal_keep_size",
       ).choices(["yes", "no", "auto"]),
     )
+    .addOption(yesOrNo("--warm-standbys <yes|no>", "standbys keep the primary's hot blocks in memory"))
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
@@ -292,6 +293,7 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
     delays: wanted.applyDelay,
     cloneRateMax: wanted.cloneRateMax === 0 ? null : wanted.cloneRateMax,
     memberSlots: memberSlots === "auto" ? null : memberSlots && memberSlots === "yes",
+    warmStandbys: wanted.warmStandbys && wanted.warmStandbys === "yes",
   };
   requireChange(change, "See 'guacamole topology set --help'.");
   return change;
@@ -341,6 +343,7 @@ function renderTopology(topology: TopologyDocument): string {
     ...(topology.memberSlots
       ? ["slots      keep WAL for members that are unreachable, up to max_slot_wal_keep_size"]
       : []),
+    ...(topology.warmStandbys ? ["caches     standbys keep the primary's hot blocks in memory"] : []),
     ...(topology.keepsWal === false
       ? ["WAL        only wal_keep_size is kept for members (--member-slots no)"]
       : []),

@@ -1,4 +1,5 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
+import type { HotPart } from "./hot-blocks.ts";
 import type { ReplicationReport } from "./logical-replication.ts";
 import type { SeenLogicalSlots } from "./logical-slots.ts";
 import type { PublicationChanges, PublicationEffects } from "./replica-identity.ts";
@@ -25,4 +26,12 @@ export const REPLICATION_REPORT = hostCall({
   deadlineMs: 8_000,
   request: nothing,
   answer: trusted<ReplicationReport>,
+});
+
+/** One batch of the primary's list of hot blocks, from this index on. */
+export const HOT_BLOCKS = hostCall({
+  method: "hot-blocks",
+  deadlineMs: 8_000,
+  request: trusted<{ readonly from: number }>,
+  answer: trusted<readonly HotPart[]>,
 });

@@ -71,6 +71,8 @@ export interface ReplicationSpec {
   readonly delays?: Delays;
   /** How many bytes a second a clone copies at most. Absent: as many as it can. */
   readonly cloneRateMax?: number;
+  /** Standbys that may become primary read the primary's hot blocks. Absent: they do not. Level 8. */
+  readonly warmStandbys?: boolean;
 }
 
 /** The stored form, without defaults. Null: nothing differs from them. */
@@ -80,6 +82,7 @@ export function replicationWithoutDefaults({
   upstreams = {},
   delays = {},
   cloneRateMax,
+  warmStandbys,
 }: ReplicationSpec): ReplicationSpec | null {
   const said: ReplicationSpec = {
     ...(slots.length === 0 ? {} : { slots: [...new Set(slots)].sort() }),
@@ -87,6 +90,7 @@ export function replicationWithoutDefaults({
     ...(Object.keys(upstreams).length === 0 ? {} : { upstreams }),
     ...(Object.keys(delays).length === 0 ? {} : { delays }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
+    ...(warmStandbys === true ? { warmStandbys } : {}),
   };
   return Object.keys(said).length === 0 ? null : said;
 }

@@ -1,4 +1,5 @@
 import postgres from "postgres";
+import { inBatches } from "../../base/in-batches.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import { type LogFormat, type Message, messagesIn } from "../../cluster/monitoring/server-messages.ts";
@@ -359,9 +360,7 @@ export class Catalog {
     group: readonly CatalogStatement[],
     lanes: number,
   ): Promise<readonly (CatalogFailure | null)[]> {
-    const batches: (readonly CatalogStatement[])[] = [];
-    for (let at = 0; at < group.length; at += BATCH) batches.push(group.slice(at, at + BATCH));
-    return (await inLanes(batches, lanes, (batch) => this.#runBatch(batch))).flat();
+    return (await inLanes(inBatches(group, BATCH), lanes, (batch) => this.#runBatch(batch))).flat();
   }
 
   /** Statements that still run are rejected, and PostgreSQL takes them back. */

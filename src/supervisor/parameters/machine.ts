@@ -1,6 +1,6 @@
-/** The resources of this machine or container. They are only for suggestions, so unreadable ones are left out or replaced. */
+/** The resources of this machine or container. They are only for suggestions and caches, so unreadable ones are left out or replaced. */
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from "node:fs";
-import { availableParallelism, totalmem } from "node:os";
+import { availableParallelism, freemem, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { hostTime } from "../process/host-time.ts";
@@ -36,6 +36,20 @@ export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE
 /** The path itself, or its nearest existing parent. */
 export function nearestExisting(path: string): string {
   return existsSync(path) || path === dirname(path) ? path : nearestExisting(dirname(path));
+}
+
+/** The memory that the kernel's cache of files has or could get: what is free or cached, on the host and under the smallest limit. */
+export function cacheRoom(places: MachinePlaces = HERE): number {
+  const availableKb = /^MemAvailable: +(\d+)/m.exec(read("/proc/meminfo") ?? "")?.[1];
+  const hostBytes = availableKb === undefined ? freemem() : 1_024 * Number(availableKb);
+  const limit = memoryLimit(places);
+  if (limit === null) return hostBytes;
+  const [directory, isUnified] = [dirname(limit.file), limit.file.endsWith("memory.max")];
+  const usedBytes = Number(read(join(directory, isUnified ? "memory.current" : "memory.usage_in_bytes")));
+  const lists = isUnified ? /^(?:in)?active_file (\d+)/gm : /^total_(?:in)?active_file (\d+)/gm;
+  const counts = [...(read(join(directory, "memory.stat")) ?? "").matchAll(lists)];
+  const cachedBytes = counts.reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+  return Math.min(hostBytes, limit.bytes - usedBytes + cachedBytes);
 }
 
 /** The smallest limit of this control group and its parents. Null: none is below the host's memory. */

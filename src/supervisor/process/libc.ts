@@ -3,7 +3,7 @@ import { closeSync, readdirSync, readlinkSync } from "node:fs";
 
 /**
  * The system calls that neither Bun nor Node offers: a lock that dies with its holder, a handle on a process that is not
- * our child, the burial of an orphan that became our child, and datagrams over a Unix socket.
+ * our child, the burial of an orphan that became our child, datagrams over a Unix socket, and the kernel's cache of files.
  */
 const SYMBOLS = {
   flock: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
@@ -28,6 +28,14 @@ const SYMBOLS = {
   shutdown: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
   recv: { args: [FFIType.i32, FFIType.ptr, FFIType.u64, FFIType.i32], returns: FFIType.i64 },
   send: { args: [FFIType.i32, FFIType.ptr, FFIType.u64, FFIType.i32], returns: FFIType.i64 },
+  mmap: {
+    args: [FFIType.u64, FFIType.u64, FFIType.i32, FFIType.i32, FFIType.i32, FFIType.i64],
+    returns: FFIType.i64,
+  },
+  mincore: { args: [FFIType.i64, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
+  munmap: { args: [FFIType.i64, FFIType.u64], returns: FFIType.i32 },
+  getpagesize: { args: [], returns: FFIType.i32 },
+  posix_fadvise: { args: [FFIType.i32, FFIType.i64, FFIType.i64, FFIType.i32], returns: FFIType.i32 },
   __errno_location: { args: [], returns: FFIType.ptr },
 } as const;
 
@@ -339,6 +347,33 @@ function copyDescriptor(pid: number, theirs: number): number | null {
   const copy = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirs), 0n));
   closeSync(handle);
   return copy < 0 ? null : copy;
+}
+
+const PROT_NONE = 0;
+const MAP_SHARED = 1;
+const POSIX_FADV_RANDOM = 1;
+
+/**
+ * For each block from `offset` on, whether the kernel has cached its first and its last page (`mincore(2)`). It reads nothing.
+ *
+ * @throws {Error} if the file system cannot map the file.
+ */
+export function areCached(file: number, offset: number, blockCount: number, blockBytes: number): boolean[] {
+  const [bytes, pageBytes] = [blockCount * blockBytes, libc.symbols.getpagesize()];
+  const pages = new Uint8Array(Math.ceil(bytes / pageBytes));
+  const address = libc.symbols.mmap(0, bytes, PROT_NONE, MAP_SHARED, file, offset);
+  if (address === -1n) throw new Error(`a relation's file cannot be mapped: system error ${errorNumber()}`);
+  const code = libc.symbols.mincore(address, bytes, ptr(pages)) === 0 ? 0 : errorNumber();
+  libc.symbols.munmap(address, bytes);
+  if (code !== 0) throw new Error(`the kernel does not tell what it has cached: system error ${code}`);
+  const has = (byte: number) => ((pages[Math.floor(byte / pageBytes)] ?? 0) & 1) === 1;
+  const starts = Array.from({ length: blockCount }, (_, block) => block * blockBytes);
+  return starts.map((start) => has(start) && has(start + blockBytes - 1));
+}
+
+/** Reads through this descriptor get only what they ask for. A file system may ignore the advice. */
+export function stopReadAhead(file: number): void {
+  libc.symbols.posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM);
 }
 
 function whyNot(code = errorNumber()): string {

@@ -24,11 +24,12 @@ import type { LeaseKeeper } from "../failover/lease-keeper.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
 import type { Upgrading } from "../major/upgrading.ts";
 import { keepWal, walRoomOf } from "../parameters/kept-wal.ts";
-import { machineFacts } from "../parameters/machine.ts";
+import { cacheRoom, machineFacts } from "../parameters/machine.ts";
 import type { Parts } from "../parts.ts";
 import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";
+import { findCached, readRuns } from "../replication/file-cache.ts";
 import type { Rewinding } from "../replication/rewinding.ts";
 import { trimWal } from "../replication/trim-wal.ts";
 import type { Restarting } from "../restarting.ts";
@@ -161,6 +162,11 @@ export const HANDLERS = {
     const control = await data.requireControl();
     return { isShutdown: await endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
   },
+  "find-cached": async ({ paths }, { parts }) => ({
+    found: await findCached(paths.dataDirectory, parts),
+    roomBytes: cacheRoom(),
+  }),
+  "read-blocks": ({ paths }, { path, runs }) => readRuns(paths.dataDirectory, path, runs),
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
   "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),

@@ -162,3 +162,9 @@ export function insidePath(value: unknown, name: string): string {
     throw new Error(`${name}: '${path}' is no relation's file`);
   return path;
 }
+
+/** The file of a relation, also of a shared catalog, relative to the data directory. */
+export function relationPath(value: unknown, name: string): string {
+  const path = text(value, name);
+  return /^global\/\d\w*(?:\.\d+)?$/.test(path) ? path : insidePath(path, name);
+}

@@ -51,6 +51,7 @@ import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts"
 import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
 import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { ENDING_MS_MAX, type Ended } from "../../cluster/pooler/renewal.ts";
+import type { SeenPart } from "../../cluster/replication/hot-blocks.ts";
 import type { WalRoom } from "../../cluster/replication/kept-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { Likeness } from "../../cluster/site/following.ts";
@@ -69,6 +70,7 @@ import {
   notedArchive,
   pgBackRest,
   rehearsalRequest,
+  relationPath,
   removalStep,
   restoreRequest,
   sealedState,
@@ -276,6 +278,19 @@ export const MESSAGES = {
     answer: trusted<{ readonly isShutdown: boolean }>,
     deadlineMs: 4_000,
     isOpenToOldMember: true,
+  }),
+  /** Which blocks of these parts the kernel has cached, and how much memory there is for files. */
+  "find-cached": message({
+    request: { parts: listOf(object({ path: relationPath, offset: whole, blockBytes: whole })) },
+    answer: trusted<{ readonly found: readonly SeenPart[]; readonly roomBytes: number }>,
+    deadlineMs: 60_000,
+    lane: "interruptible",
+  }),
+  /** Reads blocks of one file into the kernel's cache. */
+  "read-blocks": message({
+    request: { path: relationPath, runs: listOf(object({ offset: whole, bytes: whole })) },
+    deadlineMs: 60_000,
+    lane: "interruptible",
   }),
   /** The hardware. */
   "describe-machine": message({

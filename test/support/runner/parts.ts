@@ -289,6 +289,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...using(OLDEST_AND_NEWEST, e2e("upstreams")),
     ...e2e("random-declarations", "replication-slots", "delayed-standby", "paused-subscriptions"),
     ...e2e("failing-starts", "publication-guards"),
+    ...using(OLDEST_AND_NEWEST, e2e("warm-standbys")),
   ],
   takeovers: e2e(
     ...["former-start", "existing-replication", "takeover-plan"],

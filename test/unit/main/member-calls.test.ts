@@ -13,6 +13,7 @@ const witness: CalledMember = {
   supervisor: null,
   local: null,
   catalogLoop: null,
+  hotList: null,
   notifier: null,
   pooler: null,
   hooks: null,

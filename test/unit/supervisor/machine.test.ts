@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir, totalmem } from "node:os";
 import { dirname, join } from "node:path";
-import { machineFacts } from "../../../src/supervisor/parameters/machine.ts";
+import { cacheRoom, machineFacts } from "../../../src/supervisor/parameters/machine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-machine-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -60,4 +60,19 @@ test.each([
   mkdirSync(join(of.sys, "dev/block"), { recursive: true });
   symlinkSync(join(of.sys, "devices/sda/sda1"), join(of.sys, "dev/block", `${major}:${minor}`));
   expect(machineFacts(root, of).disk).toBe(kind);
+});
+
+test("cacheRoom() counts a control group's free memory and its cached files, but not shared memory", () => {
+  const unified = places("room-v2", "0::/a/b\n", {
+    "fs/cgroup/a/memory.max": `${100 * MB}\n`,
+    "fs/cgroup/a/memory.current": `${90 * MB}\n`,
+    "fs/cgroup/a/memory.stat": `file ${70 * MB}\ninactive_file ${20 * MB}\nactive_file ${5 * MB}\n`,
+  });
+  expect(cacheRoom(unified)).toBe(35 * MB);
+  const older = places("room-v1", "4:memory:/c\n", {
+    "fs/cgroup/memory/c/memory.limit_in_bytes": `${100 * MB}\n`,
+    "fs/cgroup/memory/c/memory.usage_in_bytes": `${100 * MB}\n`,
+    "fs/cgroup/memory/c/memory.stat": `active_file 1\ntotal_active_file ${7 * MB}\n`,
+  });
+  expect(cacheRoom(older)).toBe(7 * MB);
 });

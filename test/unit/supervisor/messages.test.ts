@@ -53,6 +53,8 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "disconnect-clients", pids: [7, 8] },
   { kind: "trim-wal", beforeLsn: null, mostBytes: 1_024 },
   { kind: "end-stalled-logins" },
+  { kind: "find-cached", parts: [{ path: "global/1262_vm", offset: 0, blockBytes: 8_192 }] },
+  { kind: "read-blocks", path: "pg_tblspc/9/PG_18_1/5/16384.1", runs: [{ offset: 0, bytes: 8_192 }] },
 ];
 
 describe("the declarations", () => {

@@ -157,6 +157,16 @@ describe("PATCH /v1/topology", () => {
     expect(fake.state?.spec.replication).toBeUndefined();
   });
 
+  test("keeps standbys warm from feature level 8 on, and stores nothing while that is off", async () => {
+    const set = (on: ReturnType<typeof living>, change: object) => ask(on, "PATCH", "/v1/topology", change);
+    expect((await set(living({ featureLevel: 7 }), { warmStandbys: true })).status).toBe(409);
+    const fake = living({ featureLevel: 8 });
+    await set(fake, { warmStandbys: true });
+    expect(await read(await set(fake, { cloneRateMax: null }))).toMatchObject({ warmStandbys: true });
+    await set(fake, { warmStandbys: false });
+    expect(fake.state?.spec.replication).toBeUndefined();
+  });
+
   test("keeps enough standbys that follow the primary", async () => {
     const fake = living({ featureLevel: 5 });
     const durability = { mode: "quorum", synchronousStandbys: 2 };

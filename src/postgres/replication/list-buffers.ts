@@ -1,0 +1,75 @@
+/**
+ * Lists a primary's shared buffers with the library of `pg_buffercache`. Its function is a temporary one, in a transaction that is rolled back.
+ * So no other session or dump sees it, and nothing waits for a synchronous standby.
+ */
+import { type HotPart, PART_BLOCKS } from "../../cluster/replication/hot-blocks.ts";
+import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { errorCode } from "../probe-session.ts";
+
+/** The sum grows whenever other blocks can have come into shared buffers. */
+export const TURNOVER_QUERY =
+  "SELECT sum(blks_read + tup_inserted + tup_updated)::float8 AS turnover FROM pg_stat_database";
+
+/** Before PostgreSQL 17 no setting keeps these from firing. */
+const TRIGGERS_QUERY = `
+  SELECT evtname FROM pg_event_trigger
+  WHERE evtenabled IN ('A', 'R') AND evtevent LIKE 'ddl%' AND (evttags IS NULL OR 'CREATE FUNCTION' = ANY (evttags))
+    AND current_setting('event_triggers', true) IS DISTINCT FROM 'off'`;
+
+/** These cover 256 GB of files, and take at most 30 MB in each member. */
+const PARTS_MAX = 32_768;
+const DEADLINE_MS = 300_000;
+const UNDEFINED_FILE = "58P01";
+const SETTINGS = { session_replication_role: "replica", lock_timeout: "1000", work_mem: "64MB" };
+
+const blocksWhere = (condition: string) => `
+  coalesce(ltrim(substr(encode(bit_send(
+    bit_or(1::bit(${PART_BLOCKS}) << (block % ${PART_BLOCKS})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
+
+// LOAD fails without writing WAL. In a select list the function streams its rows, while in FROM they would fill a temporary file.
+const LIST_SCRIPT = `
+  LOAD '$libdir/pg_buffercache';
+  BEGIN;
+  CREATE FUNCTION pg_temp.buffers(OUT id int, OUT file oid, OUT space oid, OUT db oid, OUT fork int2, OUT block int8, OUT is_dirty bool,
+    OUT uses int2, OUT pins int) RETURNS SETOF record LANGUAGE C AS '$libdir/pg_buffercache', 'pg_buffercache_pages';
+  SELECT concat(
+      CASE space WHEN 1664 THEN 'global' WHEN 1663 THEN 'base/' || db
+        ELSE format('pg_tblspc/%s/PG_%s_%s/%s', space, current_setting('server_version_num')::int / 10000, catalog_version_no, db) END,
+      '/', file, (ARRAY['_fsm', '_vm', '_init'])[fork], '.' || nullif(first / blocks_per_segment, 0)) AS path,
+    (first % blocks_per_segment * database_block_size)::float8 AS "offset", database_block_size AS "blockBytes", reused, others, buffers
+  FROM pg_control_system(), pg_control_init(), (
+    SELECT space, db, file, fork, block / ${PART_BLOCKS} * ${PART_BLOCKS} AS first, count(*)::int AS buffers, sum(uses) AS heat,
+      ${blocksWhere("uses > 1")} AS reused, ${blocksWhere("uses <= 1")} AS others
+    FROM (SELECT (page).* FROM (SELECT pg_temp.buffers() AS page OFFSET 0) AS called) AS pages
+    WHERE block IS NOT NULL GROUP BY 1, 2, 3, 4, 5 ORDER BY heat DESC LIMIT ${PARTS_MAX}) AS parts
+  ORDER BY heat DESC;
+  ROLLBACK`;
+
+type Row = Omit<HotPart, "tiers"> & { reused: string; others: string; buffers: number };
+
+export interface ListedBuffers {
+  /** The hottest come first, each with its first two tiers. */
+  readonly parts: readonly HotPart[];
+  readonly bufferCount: number;
+}
+
+/** @throws {Error} if the library is missing, an event trigger would fire, or the server does not answer. */
+export async function listBuffers(server: SuperuserServer, home: SuperuserHome): Promise<ListedBuffers> {
+  const ask = queriesWithin(server, home, DEADLINE_MS, SETTINGS);
+  const [trigger] = await ask<{ evtname: string }>(home.database, TRIGGERS_QUERY);
+  if (trigger !== undefined)
+    throw new Error(
+      `shared buffers are not listed, because the event trigger ${trigger.evtname} in the database ${home.database} would fire: limit it to ordinary sessions with ALTER EVENT TRIGGER … ENABLE`,
+    );
+  const results = await ask<Row[]>(home.database, LIST_SCRIPT).catch((error: unknown) => {
+    if (errorCode(error) !== UNDEFINED_FILE) throw error;
+    throw new Error(
+      "shared buffers are not listed, because PostgreSQL lacks the module pg_buffercache: install its contrib package on every host",
+    );
+  });
+  const rows = results.flat();
+  return {
+    parts: rows.map(({ reused, others, buffers: _, ...part }) => ({ ...part, tiers: [reused, others] })),
+    bufferCount: rows.reduce((sum, { buffers }) => sum + buffers, 0),
+  };
+}

@@ -1,0 +1,111 @@
+/** The loops of a primary and of a standby, with a model of the standby's cache. */
+import { expect, test } from "bun:test";
+import { HotListLoop } from "../../../../src/agent/replication/hot-list-loop.ts";
+import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
+import { ok } from "../../../../src/base/result.ts";
+import type { FilePart, Run } from "../../../../src/cluster/replication/hot-blocks.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { clusterState, id, primary, reign, standby } from "../../../support/situation.ts";
+
+const BLOCK = 8_192;
+const STATE = clusterState({ spec: { ...DEFAULT_SPEC, replication: { warmStandbys: true } } });
+
+/** Each file has three blocks, one in each tier. */
+function world(fileCount: number, roomBytes = Infinity) {
+  const seen = { nowMs: 0, turnover: 0, lists: 0, reads: [] as string[], onRead: () => {} };
+  const cached = new Map<string, number>();
+  const clock = {
+    nowMs: () => seen.nowMs,
+    wallMs: () => seen.nowMs,
+    sleep: async (ms: number) => {
+      seen.nowMs += ms;
+    },
+  };
+  const parts = Array.from({ length: fileCount }, (_, n) => ({
+    path: `f${n}`,
+    offset: 0,
+    blockBytes: BLOCK,
+  }));
+  const supervisorWith = (bitsOf: (path: string) => number) => ({
+    request: async (asked: { parts?: FilePart[]; path: string; runs?: Run[] }) => {
+      for (const { offset } of asked.runs ?? []) {
+        seen.reads.push(`${asked.path}:${offset / BLOCK}`);
+        cached.set(asked.path, bitsOf(asked.path) | (1 << (offset / BLOCK)));
+        seen.onRead();
+      }
+      const found = asked.parts?.map(({ path }) => ({ blockCount: 3, cached: bitsOf(path).toString(16) }));
+      return { ok: true, found, roomBytes };
+    },
+  });
+  const consensus = {
+    state: STATE,
+    get observations(): ReadonlyMap<string, object> {
+      return new Map([[id("m1"), { status: lister.reports() }]]);
+    },
+  };
+  const lister: HotListLoop = new HotListLoop({
+    selfId: id("m1"),
+    consensus,
+    clock,
+    status: () => ({ postgres: { ...primary(1, ["m2"]), isEstablished: true } }),
+    supervisor: supervisorWith(() => 7),
+    probe: { turnover: async () => seen.turnover },
+    listBuffers: async () => {
+      seen.lists += 1;
+      return { parts: parts.map((part) => ({ ...part, tiers: ["1", "2"] })), bufferCount: 2 * fileCount };
+    },
+  } as never);
+  const reader = new WarmLoop({
+    selfId: id("m2"),
+    consensus,
+    clock,
+    status: () => ({ postgres: standby() }),
+    supervisor: supervisorWith((path) => cached.get(path) ?? 0),
+    ask: async (_: unknown, _call: unknown, { from }: { from: number }) => ok(lister.partsFrom(from)),
+  } as never);
+  return { seen, cached, consensus, lister, reader };
+}
+
+test("an idle primary lists once, and a standby that has everything reads nothing", async () => {
+  const { seen, lister, reader } = world(128);
+  for (const turnover of [0, 5, 9]) {
+    seen.turnover = turnover;
+    await lister.turn();
+    await reader.turn();
+    seen.nowMs += 60_000;
+  }
+  expect([seen.lists, seen.reads.length]).toEqual([1, 3 * 128]);
+  seen.turnover = 1_000;
+  await lister.turn();
+  expect(seen.lists).toBe(2);
+});
+
+test("a standby reads the hottest blocks first, at its pace and within its memory", async () => {
+  const { seen, lister, reader } = world(2, 4 * BLOCK);
+  await lister.turn();
+  await reader.turn();
+  expect([seen.reads, seen.nowMs]).toEqual([["f0:0", "f1:0", "f0:1"], 3]);
+  expect(reader.reports().cache).toMatchObject({ cachedBytes: 3 * BLOCK, isMemoryShort: true });
+});
+
+test("after an eviction, cached blocks are read again only now and then", async () => {
+  const { seen, cached, lister, reader } = world(1);
+  await lister.turn();
+  const readsAfterEviction = async () => {
+    cached.set("f0", 3);
+    await reader.turn();
+    return seen.reads.splice(0);
+  };
+  expect(await readsAfterEviction()).toEqual(["f0:0", "f0:1", "f0:2"]);
+  expect(await readsAfterEviction()).toEqual(["f0:2"]);
+});
+
+test("a promoted standby finishes only the hottest tier", async () => {
+  const { seen, consensus, lister, reader } = world(2);
+  await lister.turn();
+  seen.onRead = () => {
+    consensus.state = { ...STATE, reign: reign({ primaryId: id("m2") }) };
+  };
+  await reader.turn();
+  expect([seen.reads, reader.reports().cache]).toEqual([["f0:0", "f1:0"], null]);
+});
