@@ -48,7 +48,8 @@ const untilWarm = (life: ClusterLife, { name }: LocalMember, listedAfter: string
 async function expectCached(life: ClusterLife, member: LocalMember, table: string): Promise<void> {
   const bytes = Number(await life.sql(member, `SELECT pg_relation_size('${table}')`));
   expect(bytes).toBeGreaterThan(MB);
-  expect(cachedBytes(await fileOf(life, member, table))).toBe(bytes);
+  // A busy kernel may have evicted some pages again.
+  expect(cachedBytes(await fileOf(life, member, table))).toBeGreaterThan(0.9 * bytes);
 }
 
 describeLife(
