@@ -85,6 +85,7 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
                          4 runs each (12 min); --json, --continue and --publish then apply to its samples and table only
   --spare-mb N           with --grown: recycled WAL on each host (${FULL_SIZE.spareMb})
   --write-spare          with --grown: write those files in full, which is slow; otherwise their blocks are only allocated
+  --diverge              with --grown: each crash leaves WAL that no standby has, so that every set-up has to rewind
   --tables N             with --grown: tables (${FULL_SIZE.tables})
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
   --segment-mb A,B       with --grown: guacamole with each of these WAL segment sizes; --beside keeps its default
@@ -94,7 +95,7 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
   --json FILE            save all samples as JSON, after each run
   --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
   --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
-  --keep-logs DIR        keep the logs of guacamole's members and of their PostgreSQL
+  --keep-logs DIR        keep the logs of guacamole's members, of Patroni and of their PostgreSQL
 
 It needs root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are searched for on PATH (Debian: patroni,
 etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there.
@@ -117,6 +118,7 @@ const { values: flags, positionals } = parseArgs({
     grown: { type: "boolean", default: false },
     "spare-mb": { type: "string" },
     "write-spare": { type: "boolean" },
+    diverge: { type: "boolean" },
     tables: { type: "string" },
     "dirty-mb": { type: "string" },
     "segment-mb": { type: "string" },
@@ -147,7 +149,7 @@ async function main(): Promise<void> {
   if (flags["only-pooled"]) return comparePooled(common, place);
   if (flags.grown && flags.mishaps) throw new Error("--grown and --mishaps are two runs");
   if (flags.grown) return compareGrown(common, place);
-  for (const flag of ["spare-mb", "write-spare", "tables", "dirty-mb", "segment-mb"] as const)
+  for (const flag of ["spare-mb", "write-spare", "diverge", "tables", "dirty-mb", "segment-mb"] as const)
     if (flags[flag] !== undefined) throw new Error(`--${flag} needs --grown`);
   if (flags.mishaps) return compareMishaps(common, place);
   const effort = effortFrom(flags.full ? FULL : QUICK);
@@ -299,6 +301,7 @@ function chosenSize(): Plan {
     tables: chosen("tables", FULL_SIZE.tables),
     dirtyMb: chosen("dirty-mb", FULL_SIZE.dirtyMb),
     isWritten: flags["write-spare"] === true,
+    ...(flags.diverge === true ? { diverges: true } : {}),
   };
 }
 
@@ -347,7 +350,7 @@ function newRival({ system, tuning }: Entrant, options: RivalOptions, segmentMb?
     case "bare":
       return tuning === "unmanaged" ? new UnmanagedServers(options) : new BareServers(options);
     case "patroni":
-      return PatroniServers.find(peerTuning, options);
+      return PatroniServers.find(peerTuning, { ...options, logsDirectory: flags["keep-logs"] ?? null });
     case "pg_auto_failover":
       return AutoFailoverServers.versions() === null ? null : new AutoFailoverServers(peerTuning, options);
     case "guacamole":

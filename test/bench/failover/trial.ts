@@ -1,10 +1,12 @@
 /** One failure, from the moment it is done to the moment at which three stream again. */
+import { statSync } from "node:fs";
+import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import { postmasterPid, signal } from "./bench-hosts.ts";
-import type { Rival } from "./rival.ts";
+import type { Rival, RivalServer } from "./rival.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Servers } from "./servers.ts";
-import type { Stall, Writers } from "./writers.ts";
+import { ask, type Stall, type Writers } from "./writers.ts";
 
 export interface Trial {
   readonly atWallMs: number;
@@ -19,6 +21,8 @@ export interface Trial {
    * what was frozen goes on), from that end. Null: it did not come in time.
    */
   readonly wholeMs: number | null;
+  /** The former primary was rewound or cloned, and did not follow as it was. Absent in samples that were kept without it. */
+  readonly wasRewound?: boolean;
   readonly acknowledged: number;
   /** Acknowledged rows that the primary does not have in the end. */
   readonly lost: number;
@@ -40,6 +44,8 @@ export interface TrialPlace {
   readonly clock: Clock;
   /** Silences count until this resolves, too. It is given the time at which every writer had gone on. */
   readonly watch?: (wentOnMs: number) => Promise<void>;
+  /** A primary that crashes has WAL that no standby has. Otherwise that is left to chance. */
+  readonly diverges?: boolean;
 }
 
 export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<Trial> {
@@ -49,6 +55,8 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   const primary = await servers.primary();
   if (primary === null) throw new Error("no server takes writes");
   const host = rival.hosts.host(primary);
+  const isToDiverge = place.diverges === true && scenario === "crash";
+  const senders = isToDiverge ? await diverge(serverOf(rival, primary)) : [];
   const fromMs = clock.nowMs();
   const fromWallMs = clock.wallMs();
   const newest = writers.newestConnection;
@@ -72,7 +80,7 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
     case "busy-crash": {
       const pid = postmasterPid(serverOf(rival, primary).dataDirectory);
       if (pid === null) throw new Error("the primary has no postmaster");
-      signal(pid, "SIGKILL");
+      for (const each of [pid, ...senders]) signal(each, "SIGKILL");
       await rival.react(scenario);
       await waitForWriters(() => left() || writers.allReconnectedSince(newest));
       await rival.restore(primary);
@@ -142,10 +150,29 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
     stalls,
     worstWriterMs: worstMs,
     wholeMs: problem === null ? wholeMs : null,
+    wasRewound: hasLabelSince(serverOf(rival, primary), fromWallMs),
     acknowledged: writers.acknowledgedCount - before,
     lost: last === null ? 0 : await writers.missing(serverOf(rival, last), fromMs),
     problem: last === null ? (problem ?? "no server takes writes in the end") : problem,
   };
+}
+
+/** Stops the WAL senders, and writes a record that they cannot send. @returns their process ids. */
+async function diverge(primary: RivalServer): Promise<readonly number[]> {
+  const listed = await ask(primary, "select json_agg(pid)::text from pg_stat_replication");
+  const senders = JSON.parse(String(listed)) as readonly number[];
+  for (const pid of senders) signal(pid, "SIGSTOP");
+  await ask(
+    primary,
+    "select set_config('synchronous_commit', 'local', false), pg_logical_emit_message(true, 'bench', '')",
+  );
+  return senders;
+}
+
+/** A rewind and a clone write a backup label, which the server renames when it starts. */
+function hasLabelSince({ dataDirectory }: RivalServer, wallMs: number): boolean {
+  const label = statSync(join(dataDirectory, "backup_label.old"), { throwIfNoEntry: false });
+  return label !== undefined && label.mtimeMs > wallMs;
 }
 
 export async function reached(clock: Clock, isOver: () => Promise<boolean> | boolean): Promise<boolean> {

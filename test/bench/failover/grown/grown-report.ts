@@ -38,6 +38,7 @@ export function trialLines(sample: GrownSample, size: Size): readonly string[] {
   const outcome = [
     short(sample.gapMs),
     wholeMs === null ? "did not recover" : `full redundancy after ${short(wholeMs)}`,
+    ...(sample.wasRewound === true ? ["rewound"] : []),
     `${sample.acknowledged} rows checked`,
     ...(lost > 0 ? [`${lost} ROWS LOST`] : []),
     ...(isShort(sample, size) ? ["NOT FULLY GROWN"] : []),
@@ -69,6 +70,7 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
     "grown ÷ empty",
     `including other stalls of ${STALL_MS} ms or more: empty, grown`,
     "time to full redundancy: empty, grown",
+    "runs with a rewind: empty, grown",
   ];
   const lines = contenders.map(([title, own]) => {
     const found = own.filter(({ isGrown }) => isGrown).flatMap((each) => each.found);
@@ -84,7 +86,7 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
     return `- ${title}: ${facts.join("; ")}`;
   });
   return [
-    `Each grown server has ${sizeText(size)}. The recycled WAL segments are ${size.isWritten ? "written in full" : "allocated, but not written"}.`,
+    `Each grown server has ${sizeText(size)}. The recycled WAL segments are ${size.isWritten ? "written in full" : "allocated, but not written"}.${size.diverges === true ? " Each crash leaves diverged WAL." : ""}`,
     table(header, rows),
     lines.join("\n"),
   ].join("\n\n");
@@ -103,7 +105,16 @@ function cells(samples: readonly GrownSample[], size: Size): readonly string[] {
     both(({ stalls = [] }) => stalls.reduce((sum, { forMs }) => sum + forMs, 0)),
     // The floor's third server is built by the benchmark.
     both(({ system, wholeMs }) => (system === "bare" ? [] : (wholeMs ?? []))),
+    [empty, grown].map(rewindsCell).join(", "),
   ];
+}
+
+/** A return with a rewind takes about twice as long, so times compare only where these counts do. */
+function rewindsCell(samples: readonly GrownSample[]): string {
+  const known = samples.filter(({ system, wasRewound }) => system !== "bare" && wasRewound !== undefined);
+  return known.length === 0
+    ? "–"
+    : `${known.filter(({ wasRewound }) => wasRewound).length} of ${known.length}`;
 }
 
 function gapCell(samples: readonly GrownSample[], size: Size): string {

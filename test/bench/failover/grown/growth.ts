@@ -17,6 +17,8 @@ export interface Size {
 export interface Plan extends Size {
   /** The spare WAL files are written in full. */
   readonly isWritten: boolean;
+  /** Every crash needs a rewind. Absent: only some do. */
+  readonly diverges?: true;
 }
 
 export const FULL_SIZE: Size = { spareMb: 8192, tables: 20_000, dirtyMb: 1024 };

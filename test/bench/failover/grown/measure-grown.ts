@@ -74,7 +74,8 @@ export async function* measureGrown(options: GrownOptions): AsyncGenerator<Grown
         const from = (await primaryOf(arena)).name;
         const load = loadavg()[0] ?? Number.NaN;
         const zombies = new ZombieWatch(clock);
-        const trial = await runTrial(scenario, { ...arena, clock, watch }).finally(() => zombies.end());
+        const place = { ...arena, clock, watch, diverges: size.diverges === true };
+        const trial = await runTrial(scenario, place).finally(() => zombies.end());
         const sample = { system, tuning, version, settings, scenario, isGrown, found, from, load, ...trial };
         for (const line of trialLines(sample, size)) say(line);
         yield sample;

@@ -12,6 +12,8 @@ export interface RivalOptions {
   readonly postgresVersion: string;
   /** PostgreSQL's settings, on all three servers once they are up. */
   readonly parameters: Readonly<Record<string, string>>;
+  /** Where the logs are copied to before the hosts are removed. */
+  readonly logsDirectory?: string | null;
   readonly clock: Clock;
   /** For each host of guacamole or Patroni, the words before a command that put it under the host's limits. */
   readonly enter?: readonly (readonly string[])[] | undefined;

@@ -223,9 +223,11 @@ export class GuacamoleServers implements Rival {
       const began = statSync(directory).ino;
       const segments = this.#segmentMb === undefined ? "" : `-${this.#segmentMb}mb`;
       const copy = join(this.#logsDirectory, `${this.tuning}${segments}-${this.mode}-${began}-${name}`);
-      const serverLog = `${dataDirectory}.guacamole/postgresql.log`;
       if (existsSync(logPath)) copyFileSync(logPath, `${copy}.log`);
-      if (existsSync(serverLog)) copyFileSync(serverLog, `${copy}.postgresql.log`);
+      for (const log of ["postgresql.log", "supervisor.log"]) {
+        const path = `${dataDirectory}.guacamole/${log}`;
+        if (existsSync(path)) copyFileSync(path, `${copy}.${log}`);
+      }
     }
   }
 

@@ -1,5 +1,5 @@
 /** Patroni with etcd beside it on the same three hosts, of whichever installation. */
-import { writeFileSync } from "node:fs";
+import { cpSync, existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { type BenchHost, BenchHosts } from "../bench-hosts.ts";
@@ -59,6 +59,7 @@ export class PatroniServers implements Rival {
   readonly #isStrict: boolean;
   readonly #binDirectory: string;
   readonly #parameters: RivalOptions["parameters"];
+  readonly #logsDirectory: string | null;
   readonly #clock: Clock;
   readonly #running = new Map<number, Programs>();
 
@@ -83,6 +84,7 @@ export class PatroniServers implements Rival {
     ].join(", ");
     this.loopMs = 1_000 * TIMINGS[tuning].patroni.loop_wait;
     this.#binDirectory = binDirectory;
+    this.#logsDirectory = options.logsDirectory ?? null;
     this.#clock = clock;
     this.hosts = new BenchHosts(3, clock, options.enter);
     this.servers = serversOn(this.hosts);
@@ -162,6 +164,11 @@ export class PatroniServers implements Rival {
   }
 
   async remove(): Promise<void> {
+    for (const [index, { name }] of this.servers.entries()) {
+      const log = join(this.hosts.host(index).directory, "patroni.log");
+      if (this.#logsDirectory !== null && existsSync(log))
+        cpSync(log, join(this.#logsDirectory, `patroni-${this.tuning}-${statSync(log).ino}-${name}.log`));
+    }
     await this.hosts.remove();
   }
 
