@@ -34,9 +34,9 @@ export function renderStreamConninfo(connection: ReplicationConnection): string 
   return render(connection, lastingLimits(STREAM_TIMEOUT_S));
 }
 
-/** The same for a clone or a rewind. */
+/** The same for a clone or a rewind. The source would compile `pg_rewind`'s list of files for longer than the query takes. */
 export function renderCopyConninfo(connection: ReplicationConnection): string {
-  return render(connection, lastingLimits(COPY_TIMEOUT_S));
+  return render(connection, lastingLimits(COPY_TIMEOUT_S, ["jit=off"]));
 }
 
 /** libpq looks up no name that has a `hostaddr`, and still verifies certificates by the name. It wants a `host` for each address. */
@@ -81,7 +81,7 @@ export const STREAM_TIMEOUT_S = 120;
 const COPY_TIMEOUT_S = 300;
 
 /** For both ends of a connection. */
-function lastingLimits(timeoutS: number): readonly (readonly [string, string])[] {
+function lastingLimits(timeoutS: number, settings: string[] = []): readonly (readonly [string, string])[] {
   // A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`).
   const ofSender = [
     `wal_sender_timeout=${timeoutS}s`,
@@ -92,6 +92,7 @@ function lastingLimits(timeoutS: number): readonly (readonly [string, string])[]
     `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
     // `pg_rewind` turns the other timeouts off itself. It is idle while it reads its own files and WAL, and a rewind that fails costs a clone.
     "idle_session_timeout=0",
+    ...settings,
   ];
   return [
     ["connect_timeout", "10"],

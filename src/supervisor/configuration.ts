@@ -29,6 +29,7 @@ import { FENCE_MARK, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
+import { suitsSyncfs } from "../postgres/file-system-sync.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
 import { tryMajor } from "../postgres/major/try-major.ts";
 import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
@@ -115,6 +116,7 @@ export class Configuration {
   #isWritten = false;
   /** The parameters in the files during a start that fails with the desired ones. */
   #instead: { readonly parameters: Parameters } | null = null;
+  #prefersSyncfs = false;
   #trying: Promise<unknown> = Promise.resolve();
 
   constructor(options: ConfigurationOptions) {
@@ -245,6 +247,15 @@ export class Configuration {
   get written(): ManagedSettings | null {
     const settings = this.effective;
     return settings === null ? null : { ...settings, ...this.#instead };
+  }
+
+  /** Call it before a start or a rewind, and then `apply`. @returns whether the default is `syncfs`. */
+  async chooseSyncMethod(): Promise<boolean> {
+    this.#prefersSyncfs = await suitsSyncfs(this.#paths.dataDirectory).catch((error: unknown) => {
+      this.#options.log.info("supervisor.sync.by-file", { why: messageOf(error) });
+      return false;
+    });
+    return this.#prefersSyncfs;
   }
 
   /** Writes the files again, if there are settings. PostgreSQL reads them at the next reload or start. */
@@ -501,6 +512,7 @@ export class Configuration {
           : this.logins.ofReceiver(this.#kept.epoch),
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
+      prefersSyncfs: this.#prefersSyncfs,
       superuserSystemUsers: this.#options.superuserSystemUsers,
     };
   }

@@ -195,7 +195,8 @@ export class Supervisor {
     this.#replayStops = new ReplayStops(parts);
     this.#existing = new ExistingData(parts);
     const cloning = new Cloning(parts, () => this.#restoring.noteReplaced());
-    const rewinding = new Rewinding(parts);
+    this.#spare = new SpareWal({ ...parts, isCutOff: () => this.#isCutOff });
+    const rewinding = new Rewinding(parts, this.#spare);
     this.#inherited = new InheritedWal(parts);
     this.#backups = new Backups(parts);
     this.#restoring = new Restoring({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
@@ -225,7 +226,6 @@ export class Supervisor {
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standby = new StandbyFiles(parts);
     this.#vanished = new VanishedWalWatch(parts);
-    this.#spare = new SpareWal({ ...parts, isCutOff: () => this.#isCutOff });
     // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
     this.#postmaster.adopt();
@@ -502,6 +502,7 @@ export class Supervisor {
     if (!this.#data.isRunning) await this.#inherited.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     const stop = await this.#replayStops.startArguments();
+    await this.#configuration.chooseSyncMethod();
     this.#configuration.apply();
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();

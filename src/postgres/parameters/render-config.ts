@@ -29,6 +29,8 @@ export interface ConfigPlaces {
   readonly major: number;
   /** Old WAL files are kept as hard links, so PostgreSQL must not use them again. Absent: none are. */
   readonly keepsOldWal?: boolean;
+  /** As `suitsSyncfs` has found. Absent: PostgreSQL syncs each file. */
+  readonly prefersSyncfs?: boolean;
   /** It raises `wal_keep_size` for other members, or is empty. Absent: this server is no member's. */
   readonly keptWalFile?: string;
   /** It has the default of `wal_buffers` for the present start, or is empty. Absent: this server is no member's. */
@@ -257,6 +259,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     "# Defaults: the base file may change them.",
     ...DEFAULTS.map(line),
     ...include(places.walBuffersFile),
+    ...(places.prefersSyncfs === true ? [line(["recovery_init_sync_method", "syncfs"])] : []),
     "",
     ...include(places.baseStandIn ?? `${places.dataDirectory}/postgresql.conf`),
     "",

@@ -2,6 +2,8 @@
  * Keeps the WAL that a forked server and its source have in common. `pg_rewind` removes segments that the source has already removed,
  * except those after the last common checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs
  * everything from there to the fork. Hard links keep the segments without space or time.
+ *
+ * Spare segments that are aside are kept in the same way. `pg_rewind` then removes only their names, and their blocks are freed later.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -9,6 +11,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { makeDataDirectory } from "../data-files.ts";
+import { ASIDE } from "../wal/spare-segments.ts";
 import { parseWalSegment } from "../wal/wal-segments.ts";
 
 export interface CommonWal {
@@ -33,7 +36,8 @@ export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonW
   mkdirSync(join(keptDirectory, STATUS_DIRECTORY), { recursive: true, mode: 0o700 });
   try {
     for (const name of readdirSync(walDirectory))
-      if (isCommon(name, fork)) linkSync(join(walDirectory, name), join(keptDirectory, name));
+      if (isCommon(name, fork) || name.startsWith(ASIDE))
+        linkSync(join(walDirectory, name), join(keptDirectory, name));
     const statusDirectory = join(walDirectory, STATUS_DIRECTORY);
     if (!existsSync(statusDirectory)) return;
     for (const name of readdirSync(statusDirectory)) {
@@ -46,7 +50,7 @@ export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonW
   }
 }
 
-/** Durably restores missing segments. @returns how many. */
+/** Durably restores missing segments. @returns how many of them have WAL. */
 export function putCommonWalBack({
   dataDirectory,
   keptDirectory,
@@ -67,7 +71,7 @@ export function putCommonWalBack({
     }
   syncDirectory(statusDirectory);
   syncDirectory(walDirectory);
-  return missing.length;
+  return missing.filter((name) => !name.startsWith(ASIDE)).length;
 }
 
 /** The kept segments are not needed any more. */

@@ -23,6 +23,8 @@ export interface RewindRun {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly source: ReplicationConnection;
+  /** The caller syncs the result, with `syncData`. `pg_rewind` can use `syncfs` only since PostgreSQL 17. */
+  readonly isSyncedLater: boolean;
   readonly program: JobProgram;
   readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
   /** From now on the directory is being rewritten. It is called before the result, even if the program is killed. */
@@ -44,6 +46,7 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
       `--source-server=${renderCopyConninfo(run.source)}`,
       `--config-file=${run.configFile}`,
       "--progress",
+      ...(run.isSyncedLater ? ["--no-sync"] : []),
     ],
     ...run.program,
     onErrorLine: (line) => {

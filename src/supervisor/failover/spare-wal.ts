@@ -3,7 +3,7 @@ import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
-import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
+import { type ControlData, formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
 import { requireKnownFormat } from "../../postgres/wal/wal-format.ts";
 import { isUnwritten, sortWal } from "../../postgres/wal/wal-pages.ts";
@@ -43,6 +43,21 @@ export class SpareWal {
       this.#moving = null;
     });
     return this.#moving;
+  }
+
+  /**
+   * `pg_rewind` would delete the files one by one while the cluster waits for this member. Files that are aside outlast it
+   * (`postgres/replication/common-wal.ts`). It never rejects.
+   */
+  putAsideForRewind(control: ControlData): Promise<void> {
+    return this.#told(async () => {
+      // After a clean stop the control file says where the WAL ends, so `pg_rewind` would notice a missing file before it changes any.
+      if (!control.state.startsWith("shut down")) return;
+      const { begun, spare } = sortWal(this.#walDirectory, formOf(control), control.checkpointLsn);
+      if (spare.length === 0) return;
+      for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
+      moveAside(this.#walDirectory, spare);
+    });
   }
 
   /** Also the files that an earlier supervisor has left, or that came back with their data or their disk. */

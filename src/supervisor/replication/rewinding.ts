@@ -3,11 +3,13 @@ import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { JobProgram, ProgramFailure } from "../../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
+import { syncData } from "../../postgres/file-system-sync.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
 import { mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
 import { keepOwnFiles } from "../../postgres/site/source-files.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import type { SpareWal } from "../failover/spare-wal.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -16,15 +18,17 @@ import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
 import { requireRoomForRewind } from "./rewind-room.ts";
 import { separateWalOf } from "./separate-wal.ts";
-import { trimForRewind } from "./trim-wal.ts";
+import { settingInFiles, trimForRewind } from "./trim-wal.ts";
 
 /** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
 export class Rewinding {
   readonly #parts: Parts;
   readonly #paths: StatePaths;
   readonly #job: HostJob<never>;
+  readonly #spare: SpareWal;
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, spare: SpareWal) {
+    this.#spare = spare;
     this.#parts = parts;
     this.#paths = parts.paths;
     this.#job = parts.jobs.add("rewind", () => this.#recover());
@@ -45,7 +49,10 @@ export class Rewinding {
     data.refuseOther("not rewound");
     fencing.keep(withNewest(fencing.current, request.epoch));
     configuration.apply();
-    await task.run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job);
+    await task
+      .run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job)
+      // The start may need their room.
+      .finally(() => this.#spare.removeAside());
   }
 
   async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgram): Promise<void> {
@@ -57,10 +64,12 @@ export class Rewinding {
       const fork = { timeline: request.forkTimeline, lsn: request.forkLsn };
       const kept = await data.keepFork(fork, request.forkCare);
       await trimForRewind(this.#parts, control, fork);
+      await this.#spare.putAsideForRewind(control);
       const [first, second] = MEMBER_DATABASES;
       const sourceIn = (database: string) =>
         configuration.connection(request.source, "guacamole_rewind", database);
       await requireRoomForRewind(this.#parts, sourceIn(first), program.signal);
+      const usesSyncfs = await this.#usesSyncfs();
       data.requireStopped();
       const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
@@ -71,12 +80,13 @@ export class Rewinding {
       const putOwnFilesBack = isOutside ? keepOwnFiles(this.#paths.dataDirectory) : null;
       task.progressed("rewind", "comparing", null);
       let isTouched = false;
+      const place = { binDirectory: installation.binDirectory, dataDirectory: this.#paths.dataDirectory };
       const rewindBy = (database: string) =>
         runRewind({
-          binDirectory: installation.binDirectory,
-          dataDirectory: this.#paths.dataDirectory,
+          ...place,
           configFile: this.#paths.configFile,
           source: sourceIn(database),
+          isSyncedLater: usesSyncfs,
           program,
           onProgress: (phase, progress) => task.progressed("rewind", phase, progress),
           onTouching: () => {
@@ -86,6 +96,9 @@ export class Rewinding {
         });
       let rewound = await rewindBy(first);
       if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
+      // The method is chosen again, since the rewind may have brought a tablespace on another disk.
+      if (rewound.ok && usesSyncfs)
+        rewound = await syncData(place, await configuration.chooseSyncMethod(), program);
       data.forgetControl();
       // Only a program whose output was read to its end shows that it has changed nothing.
       const isUntouched = ({ exitCode, wasCancelled }: ProgramFailure) =>
@@ -112,6 +125,14 @@ export class Rewinding {
       putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);
       this.#recover();
     }
+  }
+
+  /** A rewind syncs as a start would, so an operator's `recovery_init_sync_method = fsync` holds for both. */
+  async #usesSyncfs(): Promise<boolean> {
+    const { configuration } = this.#parts;
+    if (!(await configuration.chooseSyncMethod())) return false;
+    configuration.apply();
+    return (await settingInFiles(this.#parts, "recovery_init_sync_method")) === "syncfs";
   }
 
   /** Null: it cannot be kept. Whoever lacks it after the rewind is built anew. */

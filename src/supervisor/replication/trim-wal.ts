@@ -97,7 +97,8 @@ async function keptFrom(parts: Parts, control: ControlData): Promise<number> {
   return endLsn - Number(await settingInFiles(parts, "wal_keep_size")) * MB;
 }
 
-async function settingInFiles({ installation, configuration }: Parts, name: string): Promise<string> {
+/** @throws {RequestRefused} if PostgreSQL cannot read its files. */
+export async function settingInFiles({ installation, configuration }: Parts, name: string): Promise<string> {
   const program = join(installation.binDirectory, "postgres");
   const asked = await askProgram([program, ...configuration.commandLine(), "-C", name]);
   if (!asked.ok) throw unavailable(`${name} cannot be read: ${asked.error.message}`);

@@ -10,6 +10,7 @@ import {
   keepCommonWal,
   putCommonWalBack,
 } from "../../../src/postgres/replication/common-wal.ts";
+import { ASIDE } from "../../../src/postgres/wal/spare-segments.ts";
 import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-held.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
@@ -119,6 +120,15 @@ describe("a rewind", () => {
     expect(readFileSync(join(walDirectory, nameOf(4, 2))).equals(own)).toBe(true);
     forgetCommonWal(keptDirectory());
     expect(putBack()).toBe(0);
+  });
+
+  test("leaves the spare segments that are aside to be deleted later", () => {
+    const aside = `${ASIDE}${nameOf(9, 2)}`;
+    writeFileSync(join(walDirectory, aside), "");
+    keep(lsn(5));
+    rmSync(join(walDirectory, aside));
+    expect(putBack()).toBe(0);
+    expect(names()).toEqual([aside]);
   });
 
   test("keeps no segment that reaches beyond the fork, and replaces none", () => {
