@@ -52,15 +52,15 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 2 min; --full: 4 min
     recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
-    cache                the same with skewed reads of more data than a host has memory: 6 min; --full: 12 min
+    cache                the same with skewed reads of more data than a host has memory: 7 min; --full: 12 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, compared with cp with and without a sync: 20 s; --full: 1 min
 
-Without a name: everything, quickly (about 23 min; --full: about 54 min).
+Without a name: everything, quickly (about 24 min; --full: about 54 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 12); warm-ups shrink with it
+  --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
   --scale N              of pgbench's tables (10; recovery: 20)
   --set-ups A,B          of cache: ${CACHE_SET_UPS.join(", ")}
   --beside BINARY        idle: another build of guacamole in the same run
@@ -211,7 +211,7 @@ async function runRecovery(): Promise<Recoveries> {
 }
 
 async function runCache(setUps: readonly CacheSetUp[]): Promise<Caches> {
-  const effort = { rounds: chosen("rounds", flags.full ? 5 : 2), seconds: chosen("seconds", 12), setUps };
+  const effort = { rounds: chosen("rounds", flags.full ? 5 : 2), seconds: chosen("seconds", 10), setUps };
   const report = await measureCache(stage(), effort);
   await conclude("cache", cacheTable(report), report.versions);
   return report;

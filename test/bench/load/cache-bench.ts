@@ -20,7 +20,7 @@ import { sayTrial, watchFailure } from "./recovery-bench.ts";
 import { secured } from "./secured.ts";
 import { MAKE_TABLE, readRows, skewedScripts } from "./skewed-load.ts";
 
-export const CACHE_SET_UPS = ["unwarmed", "patroni"] as const;
+export const CACHE_SET_UPS = ["warmed", "unwarmed", "patroni"] as const;
 export type CacheSetUp = (typeof CACHE_SET_UPS)[number];
 
 export interface CacheEffort {
@@ -35,10 +35,15 @@ const READS_PER_SECOND = 1_500;
 const PARAMETERS = { shared_buffers: "96MB", max_wal_size: "128MB", wal_keep_size: "128MB" };
 /** What the clients read in about 20 s. */
 const WARM_UP_ROWS = 130_000;
+/** That set-up only shows how much of the difference is due to warming. */
+const UNWARMED_ROUNDS_MAX = 2;
+const WARM_POLL_ROWS = 500;
+const WARM_POLL_MS = 500;
 const PAGE_BYTES = 8_192;
 const TMPFS = 0x01021994;
 
 const TITLES: Readonly<Record<CacheSetUp, string>> = {
+  warmed: "guacamole, warm standbys",
   unwarmed: "guacamole, no warming",
   patroni: "Patroni, shortest timeouts",
 };
@@ -67,8 +72,12 @@ export async function measureCache(stage: Stage, effort: CacheEffort): Promise<C
     const first = await cluster.settle();
     for (const statement of [MAKE_TABLE, "vacuum analyze items", "checkpoint"]) await ask(first, statement);
     const trials: CacheTrial[] = [];
-    for (const failure of Array.from({ length: effort.rounds }, () => FAILURES).flat()) {
+    const rounds = setUp === "unwarmed" ? Math.min(effort.rounds, UNWARMED_ROUNDS_MAX) : effort.rounds;
+    const warming = setUp === "warmed" && rival instanceof GuacamoleServers ? rival : null;
+    for (const failure of Array.from({ length: rounds }, () => FAILURES).flat()) {
+      await warming?.setWarmStandbys(false);
       await prepareCaches(cluster, stage);
+      if (warming !== null) await warmStandbys(warming, cluster, stage);
       const trial = await runTrial(failure, cluster, limits, stage, effort.seconds);
       trials.push(trial);
       sayTrial(TITLES[setUp], trial);
@@ -126,6 +135,23 @@ async function prepareCaches(cluster: Loaded, { common: { clock } }: Stage): Pro
   for (const { dataDirectory } of standbys) evictFiles(join(dataDirectory, "base"));
 }
 
+/** Switching the warming on makes a list at once, which saves the wait for the next one. */
+async function warmStandbys(
+  rival: GuacamoleServers,
+  cluster: Loaded,
+  { common: { clock } }: Stage,
+): Promise<void> {
+  const primary = await cluster.settle();
+  const sinceMs = clock.wallMs();
+  await rival.setWarmStandbys(true);
+  await until(clock, "both standbys are warm", async () => {
+    // An idle primary makes no further list, and a standby needs one if it has lost blocks during its first pass.
+    await ask(primary, readRows(WARM_POLL_ROWS));
+    await clock.sleep(WARM_POLL_MS);
+    return rival.areWarm(sinceMs);
+  });
+}
+
 async function runTrial(
   failure: Failure,
   cluster: Loaded,
@@ -135,7 +161,7 @@ async function runTrial(
 ): Promise<CacheTrial> {
   const { rival } = cluster;
   const { clock } = stage.common;
-  const [afterMs, beforeMs, warmUpMs] = [1_000 * seconds, 250 * seconds, 50 * seconds];
+  const [afterMs, beforeMs, warmUpMs] = [1_000 * seconds, 300 * seconds, 50 * seconds];
   const readsNow = (): readonly number[] => limits?.reads() ?? pagesRead(rival);
   const readsDuring = async (forMs: number): Promise<readonly number[]> => {
     const before = readsNow();

@@ -29,6 +29,8 @@ const SWITCHOVER_MS_MAX = 60_000;
 /** The default `calmMs`, and a little for the clocks of two processes. */
 const CALM_MS = DEFAULT_FAILOVER.calmMs + 500;
 const WHOLE_MS_MAX = 60_000;
+/** Of the blocks that a standby wants. The kernel may evict a few while it reads the others. */
+const WARM_SHARE = 0.9;
 /** Of a postmaster's end its supervisor tells, and a switchover is asked for: neither waits for a silence to last. */
 const JUDGED_BY_SILENCE: ReadonlySet<Scenario> = new Set([
   "host-death",
@@ -160,6 +162,21 @@ export class GuacamoleServers implements Rival {
   /** Whether the poolers are to reset a server connection after each transaction. */
   async setPoolerReset(reset: boolean): Promise<void> {
     await this.#member(0).api.patch("/v1/pooler", { reset });
+  }
+
+  async setWarmStandbys(warmStandbys: boolean): Promise<void> {
+    await this.#member(0).api.patch("/v1/topology", { warmStandbys });
+  }
+
+  /** Whether both standbys have read a list of hot blocks that was made since this time. */
+  async areWarm(sinceWallMs: number): Promise<boolean> {
+    const warm = (await this.#cluster.anyCluster())?.members.filter(
+      ({ cache }) =>
+        cache !== undefined &&
+        Date.parse(cache.listedAt) >= sinceWallMs &&
+        cache.cachedBytes >= WARM_SHARE * cache.wantedBytes,
+    );
+    return warm?.length === this.servers.length - 1;
   }
 
   /** Who is primary and who leads, by name. */
