@@ -10,6 +10,8 @@ interface ServerState {
   /** Of those that receive from it. */
   readonly streaming: number;
   readonly synchronous: number;
+  /** The one that it writes or receives. Null: a standby without a WAL receiver. */
+  readonly timeline: number | null;
 }
 
 const ANSWER_MS_MAX = 1_000;
@@ -43,6 +45,8 @@ export class Servers {
     return (
       primaries.length === 1 &&
       standbys.length === this.#servers.length - 1 &&
+      // A former primary that has diverged streams its old timeline for a moment at each try, until it is rewound.
+      standbys.every((state) => state?.timeline === primary?.timeline) &&
       [...primaries, ...standbys].reduce((sum, state) => sum + (state?.streaming ?? 0), 0) ===
         standbys.length &&
       (mode === "async" || (primary?.synchronous ?? 0) > 0)
@@ -62,14 +66,15 @@ export class Servers {
     const sql = this.#connections[index] ?? connect(server, this.#password);
     this.#connections[index] = sql;
     try {
-      const asked = sql<{ standby: boolean; streaming: number; synchronous: number }[]>`
-        select pg_is_in_recovery() as standby,
+      const asked = sql<ServerState[]>`
+        select pg_is_in_recovery() as "isStandby",
+          case when pg_is_in_recovery() then (select received_tli from pg_stat_wal_receiver)
+            else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end as timeline,
           count(*) filter (where state = 'streaming')::int as streaming,
           count(*) filter (where state = 'streaming' and sync_state in ('sync', 'quorum'))::int as synchronous
         from pg_stat_replication where application_name not like '%basebackup%'`;
       const [row] = await within(asked, ANSWER_MS_MAX, { clock: this.#clock, what: "state" });
-      if (row === undefined) return null;
-      return { isStandby: row.standby, streaming: row.streaming, synchronous: row.synchronous };
+      return row ?? null;
     } catch {
       // Not there: what the caller polls for. The next question goes over a new connection.
       this.#connections[index] = null;
