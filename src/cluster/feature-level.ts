@@ -142,7 +142,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "doubt-wal", level: 8 },
   { kind: "initialize", field: ["options", "tune"], level: 8 },
   { kind: "note-damage", level: 8 },
-  { kind: "change-spec", field: ["spec", "replication", "warmStandbys"], level: 8 },
+  { kind: "change-spec", field: ["spec", "cache"], level: 8 },
   { kind: "declare", field: ["changes", "roles", "*", "isOnce"], level: 8 },
   { kind: "note-drops", field: ["dropped"], level: 8 },
   { kind: "change-spec", field: ["fromFiles"], level: 8 },

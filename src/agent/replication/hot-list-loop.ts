@@ -32,7 +32,7 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
   /** A server that was just promoted has better things to do, and nothing in its buffers. */
   get #isWanted(): boolean {
     const { consensus, status } = this.options;
-    if (consensus.state.spec.replication?.warmStandbys !== true) return false;
+    if (consensus.state.spec.cache?.warmStandbys !== true) return false;
     const postgres = status()?.postgres;
     return reigns(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
   }

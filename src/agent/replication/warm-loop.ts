@@ -44,7 +44,7 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
   get #isOn(): boolean {
     const { selfId, consensus, status } = this.options;
     const { spec } = consensus.state;
-    if (this.#isClosed || spec.replication?.warmStandbys !== true) return false;
+    if (this.#isClosed || spec.cache?.warmStandbys !== true) return false;
     const member = memberById(consensus.state, selfId);
     return member !== undefined && whyNeverPrimary(spec, member) === null && isOpen(status()?.postgres);
   }

@@ -90,7 +90,7 @@ export const policyRoutes = [
 
 function changedTopology(state: ClusterState, change: TopologyChange): SectionValues {
   const { spec } = state;
-  const { timing: sent = {} } = change;
+  const { timing: sent = {}, warmStandbys = spec.cache?.warmStandbys } = change;
   const timing =
     "profile" in sent ? TIMING_PROFILES[sent.profile] : storedTiming({ ...spec.timing, ...sent });
   return {
@@ -99,6 +99,7 @@ function changedTopology(state: ClusterState, change: TopologyChange): SectionVa
     placement: changedPlacement(spec, change),
     timing,
     replication: replicationWithoutDefaults(changedReplication(state, change)),
+    cache: warmStandbys === true ? { warmStandbys } : null,
   };
 }
 
@@ -143,7 +144,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     timing: effectiveTiming(snapshot.state),
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
     memberSlots: spec.replication?.memberSlots ?? false,
-    ...(spec.replication?.warmStandbys && { warmStandbys: true }),
+    ...(spec.cache?.warmStandbys && { warmStandbys: true }),
     ...(snapshot.state.featureLevel < 7 ? {} : { keepsWal: keepsWalForMembers(snapshot.state) }),
     notice: noticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),

@@ -23,7 +23,6 @@ import {
   type TopologyChange,
   upstreamName,
   upstreamsOf,
-  warmStandbys,
 } from "../failover/policy-documents.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { closed, orNull } from "../http/schema.ts";
@@ -40,18 +39,16 @@ export const replication = section("replication", {
         upstreams: t.Optional(upstreamsOf(upstreamName)),
         delays: t.Optional(delaysOf(DelaySchema)),
         cloneRateMax: t.Optional(cloneRateMax),
-        warmStandbys: t.Optional(warmStandbys),
       },
       { ...closed, description: "Replication slots, cascading replication and delayed standbys" },
     ),
   ),
   whileUnset: () => ({}),
-  show: ({ slots = [], memberSlots, upstreams, cloneRateMax, warmStandbys, delays }) => ({
+  show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
     slots: [...slots],
     ...(memberSlots === undefined ? {} : { memberSlots }),
     ...(upstreams === undefined ? {} : { upstreams }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
-    ...(warmStandbys === undefined ? {} : { warmStandbys }),
     ...(delays === undefined ? {} : { delays: describeDelays(delays) }),
   }),
   read: ({ memberSlots, ...sent }, { state }) =>
@@ -87,7 +84,7 @@ type Changes<T> = Readonly<Record<string, T | null>>;
 /** Null removes an entry. */
 export function changedReplication(
   { spec: { replication = {} }, members, featureLevel }: ClusterState,
-  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots" | "warmStandbys">,
+  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
 ): ReplicationSpec {
   const { cloneRateMax: present, memberSlots, ...others } = replication;
   const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
@@ -101,7 +98,6 @@ export function changedReplication(
   };
   return {
     ...others,
-    ...(change.warmStandbys === undefined ? {} : { warmStandbys: change.warmStandbys }),
     ...(cloneRateMax == null ? {} : { cloneRateMax }),
     ...storedMemberSlots(
       { featureLevel },

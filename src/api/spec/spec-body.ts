@@ -18,6 +18,7 @@ import { members } from "../members/members-section.ts";
 import { hiddenFrom, hiddenInExport } from "../parameters/hidden-from.ts";
 import { postgres } from "../parameters/postgres-section.ts";
 import { pooler } from "../pooler/pooler-section.ts";
+import { cache } from "../replication/cache-section.ts";
 import { replication } from "../replication/replication-section.ts";
 import { breakGlass } from "../roles/break-glass-section.ts";
 import { declared } from "../roles/declared-section.ts";
@@ -32,6 +33,7 @@ const BY_KEY = {
   consensus,
   postgres,
   replication,
+  cache,
   backups,
   maintenance,
   pooler,

@@ -22,6 +22,7 @@ export const SECTION_COMMENTS: Readonly<Record<Section, string>> = {
   postgres:
     " PostgreSQL's parameters; a member's own count more than its role's, and those more than the cluster's.",
   replication: " Who receives WAL from whom, and how late ('guacamole slot', 'guacamole topology').",
+  cache: " Whether standbys keep the primary's hot blocks in memory ('guacamole topology').",
   backups: " When backups are made and rehearsed, and how long they are kept ('guacamole backup set').",
   maintenance: " When pending restarts happen by themselves ('guacamole maintenance window').",
   pooler: " How PgBouncer pools on the hosts that have it ('guacamole pooler set').",

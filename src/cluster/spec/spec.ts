@@ -32,6 +32,8 @@ export interface ClusterSpec {
   readonly postgres?: PostgresSpec;
   /** Absent: the members replicate from the primary, and nobody else does through a slot. */
   readonly replication?: ReplicationSpec;
+  /** Standbys that may become primary read the primary's hot blocks. Absent: they do not. Level 8. */
+  readonly cache?: { readonly warmStandbys: true };
   /** Absent: backups are made on request, and never removed. */
   readonly backups?: BackupsSpec;
   /** Absent: pending restarts wait for an operator. */
@@ -71,8 +73,6 @@ export interface ReplicationSpec {
   readonly delays?: Delays;
   /** How many bytes a second a clone copies at most. Absent: as many as it can. */
   readonly cloneRateMax?: number;
-  /** Standbys that may become primary read the primary's hot blocks. Absent: they do not. Level 8. */
-  readonly warmStandbys?: boolean;
 }
 
 /** The stored form, without defaults. Null: nothing differs from them. */
@@ -82,7 +82,6 @@ export function replicationWithoutDefaults({
   upstreams = {},
   delays = {},
   cloneRateMax,
-  warmStandbys,
 }: ReplicationSpec): ReplicationSpec | null {
   const said: ReplicationSpec = {
     ...(slots.length === 0 ? {} : { slots: [...new Set(slots)].sort() }),
@@ -90,7 +89,6 @@ export function replicationWithoutDefaults({
     ...(Object.keys(upstreams).length === 0 ? {} : { upstreams }),
     ...(Object.keys(delays).length === 0 ? {} : { delays }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
-    ...(warmStandbys === true ? { warmStandbys } : {}),
   };
   return Object.keys(said).length === 0 ? null : said;
 }

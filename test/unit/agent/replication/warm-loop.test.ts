@@ -8,7 +8,7 @@ import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { clusterState, id, primary, reign, standby } from "../../../support/situation.ts";
 
 const BLOCK = 8_192;
-const STATE = clusterState({ spec: { ...DEFAULT_SPEC, replication: { warmStandbys: true } } });
+const STATE = clusterState({ spec: { ...DEFAULT_SPEC, cache: { warmStandbys: true } } });
 
 /** Each file has three blocks, one in each tier. */
 function world(fileCount: number, roomBytes = Infinity) {

@@ -164,7 +164,17 @@ describe("PATCH /v1/topology", () => {
     await set(fake, { warmStandbys: true });
     expect(await read(await set(fake, { cloneRateMax: null }))).toMatchObject({ warmStandbys: true });
     await set(fake, { warmStandbys: false });
-    expect(fake.state?.spec.replication).toBeUndefined();
+    expect(fake.state?.spec.cache).toBeUndefined();
+  });
+
+  test("leaves the replication settings alone when a spec file turns on warm standbys", async () => {
+    const fake = living({ featureLevel: 8 });
+    await ask(fake, "PATCH", "/v1/topology", { memberSlots: true });
+    await ask(fake, "PUT", "/v1/spec", { cache: { warmStandbys: true } });
+    expect(fake.state?.spec).toMatchObject({
+      cache: { warmStandbys: true },
+      replication: { memberSlots: true },
+    });
   });
 
   test("keeps enough standbys that follow the primary", async () => {

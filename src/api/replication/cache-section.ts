@@ -1,0 +1,14 @@
+/** The spec's section `cache`. It is not part of `replication`, because a file with that section also replaces the slots and delays that commands have set. */
+import { t } from "elysia";
+import { warmStandbys } from "../failover/policy-documents.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { section } from "../spec/section.ts";
+
+export const cache = section("cache", {
+  scope: "operator",
+  schema: orNull(
+    t.Object({ warmStandbys: t.Optional(warmStandbys) }, { ...closed, description: "Warm standbys" }),
+  ),
+  show: (stored) => stored,
+  read: ({ warmStandbys }) => (warmStandbys === true ? { warmStandbys } : null),
+});
