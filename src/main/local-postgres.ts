@@ -213,6 +213,10 @@ export async function stopForGood(
     await supervisor.request({ kind: "end-pooler" });
     const answer = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS });
     log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
+    // No command could close a temporary copy here any more.
+    const closed = await supervisor.request({ kind: "close-look-back" });
+    if (!closed.ok && closed.code !== "unsupported")
+      log.warn("copy.not-removed", { problem: closed.message });
   } catch (error) {
     log.info("member.retired", { postgres: messageOf(error) });
   }

@@ -114,12 +114,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return (await askSupervisor(called, { ...request, kind: "offer-wal", archiveCommand, restoreCommand }))
       .offered;
   },
-  rehearsal: async (called, question) => {
-    const { name: member, postgres } = called.config;
-    const directory = postgres?.rehearsalDir ?? null;
-    const place = directory === null ? {} : { place: { directory, member } };
-    return (await askSupervisor(called, { ...question, ...place })).rehearsal;
-  },
+  rehearsal: async (called, question) => (await askSupervisor(called, placed(called, question))).rehearsal,
+  "look-back": async (called, question) => (await askSupervisor(called, placed(called, question))).report,
   restore: async (called, question, deadlineMs) => {
     if (called.supervisor === null) return null;
     const request =
@@ -288,6 +284,12 @@ export async function answerMember(self: CalledMember, method: string, sent: unk
   // The compiler does not see that the request and the handler are of the same call.
   const answer = await HANDLERS[call.method](self, call.request(sent) as never, call.deadlineMs);
   return call.answerField === undefined ? answer : { [call.answerField]: answer };
+}
+
+/** Adds this host's `rehearsal-dir`. */
+function placed<Question>({ config: { name: member, postgres } }: CalledMember, question: Question) {
+  const directory = postgres?.rehearsalDir ?? null;
+  return { ...question, ...(directory === null ? {} : { place: { directory, member } }) };
 }
 
 function askSupervisor<Kind extends MessageKind>({ supervisor }: CalledMember, request: RequestOfKind<Kind>) {

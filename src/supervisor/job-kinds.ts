@@ -79,6 +79,13 @@ export const JOBS = {
     programFile: "rehearsal-program.json",
     atExit: "abort",
   },
+  copy: {
+    doing: "a temporary copy or a search of the WAL is running on this host",
+    borrows: "spare-room",
+    record: { file: "copy.json", taken: "no temporary copy was opened" },
+    programFile: "copy-program.json",
+    atExit: "abort",
+  },
 } as const satisfies Record<string, JobRules>;
 
 export type JobKind = keyof typeof JOBS;

@@ -201,7 +201,9 @@ export class Supervisor {
     this.#backups = new Backups(parts);
     this.#restoring = new Restoring({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
     const expiring = new Expiring(parts);
-    const rehearsing = new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand });
+    const apart = { ...parts, rehearsalCommand: options.rehearsalCommand };
+    const rehearsing: AnsweringParts["rehearsing"] = new Rehearsing(apart, "rehearsal");
+    const lookingBack = new Rehearsing(apart, "copy");
     this.#upgrading = new Upgrading({
       ...parts,
       inherited: this.#inherited,
@@ -268,6 +270,7 @@ export class Supervisor {
       expiring,
       restoring: this.#restoring,
       rehearsing,
+      lookingBack,
       upgrading: this.#upgrading,
       leases: this.#leases,
       breakGlass: this.#breakGlass,

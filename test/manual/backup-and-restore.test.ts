@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { verbatim, wording } from "../support/wording/wording.ts";
+import { wording } from "../support/wording/wording.ts";
 import { BACKUP, MOMENT, newestBackup, page, restoreByHand, setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, TABLESPACE, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -30,45 +30,6 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
         wording("render-status-restorable-from-verified-up-to"),
       ),
     );
-  });
-
-  part("one table is not restored from WAL that the archive lacks, and nothing is left", async (story) => {
-    const m1 = story.host("m1");
-    const fill = { [BACKUP]: await newestBackup(story), [`${MOMENT}:00`]: "2999-01-01 00:00:00" };
-    const { output } = await page.start("one-table", m1, { user: "postgres", fill }).ended;
-    expect(output).toContain("pg_dump: error");
-    expect(await m1.succeed("cat", "/var/lib/postgresql/restore.log")).toContain(
-      verbatim("recovery ended before configured recovery target was reached"),
-    );
-    expect(await m1.succeed("ls", "/var/lib/postgresql")).not.toMatch(/^restore$/m);
-  });
-
-  part("one dropped table comes back with the rows of its moment", async (story) => {
-    const primary = await story.primary();
-    await customersOf(story).fillTo(200);
-    const fill = { [BACKUP]: await newestBackup(story), [`${MOMENT}:00`]: await customersOf(story).drop() };
-    await archiveNow(story);
-    const histories = () => primary.succeed("find", "/backup/wal", "-name", "*.history");
-    const before = await histories();
-    await page.run("one-table", primary, { user: "postgres", fill });
-    await page.inline("psql -f", primary, { user: "postgres" });
-    await customersOf(story).untilRows(200);
-    expect(await primary.succeed("ls", "/var/lib/postgresql")).not.toMatch(/^restore$/m);
-    expect(await histories()).toBe(before);
-  });
-
-  part("one dropped database comes back, and the cluster keeps all else", async (story) => {
-    await makeM1Primary(story);
-    const [m1, m3] = [story.host("m1"), story.host("m3")];
-    await story.sql(m1, "CREATE DATABASE shop");
-    await story.sql(m1, "CREATE TABLE items AS SELECT generate_series(1, 100)", "shop");
-    const moment = await story.sql(m1, "SELECT clock_timestamp() AT TIME ZONE 'UTC' FROM pg_sleep(0.01)");
-    await story.sql(m1, "DROP DATABASE shop");
-    await page.run("one-database", m3, { fill: { [MOMENT]: moment } });
-    const dump = await m3.succeed("cat", "/var/lib/postgresql/shop.sql");
-    expect(dump).toContain("CREATE DATABASE shop");
-    expect(dump).toContain("\n100\n");
-    expect(await m3.succeed("ls", "/var/lib/postgresql/15")).not.toContain("orders.restored");
   });
 
   part("the cluster goes back to a moment, and the data from before is removed", async (story) => {

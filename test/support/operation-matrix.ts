@@ -4,7 +4,7 @@ import type { ClusterId } from "../../src/base/ids.ts";
 import { apply } from "../../src/cluster/apply.ts";
 import type { Change, Outcome } from "../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
-import type { OperationKind } from "../../src/cluster/history/operation-kind.ts";
+import type { HostOperationKind, OperationKind } from "../../src/cluster/history/operation-kind.ts";
 import { NO_STANDING } from "../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";
 import { appointed, epoch, fenced, id, position, promoted } from "./first-release/life.ts";
@@ -52,6 +52,13 @@ const handover: Begin = (operationId, _, reign) => ({
 
 function asOf040(name: string): Course {
   return { begin: defined(OPERATIONS[name], name), phases: LATER_PHASES[name] };
+}
+
+function onHost(operationKind: HostOperationKind): Begin {
+  return (operationId, about) => ({
+    ...{ kind: "begin-host-operation", operationId, operationKind },
+    ...{ memberId: id(about), detail: "", attempt: operationId },
+  });
 }
 
 function ended(operationId: string): Change {
@@ -110,6 +117,8 @@ export const COURSES: Readonly<Record<Exclude<OperationKind, "initialize" | "rec
   rehearsal: asOf040("rehearsal"),
   restore: asOf040("restore"),
   "restore-adopt": asOf040("restore-adopt"),
+  "restore-find": { begin: onHost("restore-find") },
+  "restore-open": { begin: onHost("restore-open") },
   "restore-forget": asOf040("restore-forget"),
 };
 

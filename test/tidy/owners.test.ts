@@ -23,7 +23,12 @@ const WAYS: readonly Way[] = [
       "src/packaging/package-tree.ts": "run by `make package`, and no part of the executable",
     },
   },
-  { name: "psql", pattern: /"psql"|\/psql["`]/, owner: "src/postgres/psql.ts", exceptions: {} },
+  {
+    name: "psql",
+    pattern: /"psql"|\/psql["`]/,
+    owner: "src/postgres/psql.ts",
+    exceptions: { "src/postgres/backup/copy-instructions.ts": "it only prints commands for a person" },
+  },
   {
     name: "an HTTP request",
     // A method of that name has a typed parameter, or is a server's handler.

@@ -90,7 +90,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
 
   async #reportsOf({
     kind,
-  }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal">> {
+  }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal" | "lookBack">> {
     const [{ supervisor }, tool] = [this.options, this.#tool()];
     const none = { backups: null, restore: null, rehearsal: null };
     assert(isHostOperation(kind), "only work on a host is followed here");
@@ -105,6 +105,8 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     }
     if (kind === "rehearsal")
       return { ...none, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
+    if (kind === "restore-find" || kind === "restore-open")
+      return { ...none, lookBack: (await ask(supervisor, { kind: "describe-look-back" })).report };
     kind satisfies "restore" | "restore-adopt" | "restore-forget";
     return { ...none, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
   }

@@ -3,7 +3,7 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, memberName, ONE_LINE, orNull } from "../http/schema.ts";
 
-const line = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
+export const line = (description: string) => t.String({ maxLength: 2_500, pattern: ONE_LINE, description });
 
 export const RestoreRequestSchema = t.Object(
   {
@@ -58,10 +58,11 @@ export const RestoreSchema = t.Object(
         t.Literal("in-place"),
         t.Literal("adopted"),
         t.Literal("failed"),
+        t.Literal("open"),
       ],
       {
         description:
-          "ready: recovered beside the member's data; the cluster is unchanged. in-place: the member has it. adopted: the cluster has it",
+          "ready: recovered beside the member's data; the cluster is unchanged. in-place: the member has it. adopted: the cluster has it. open: a temporary copy runs",
       },
     ),
     target: t.String(),
@@ -82,6 +83,8 @@ export const RestoreSchema = t.Object(
     copyIn: t.Optional(
       t.String({ description: "Directory of the backup's copy, until it is adopted or removed" }),
     ),
+    isTemporary: t.Optional(t.Literal(true, { description: "A copy of `POST /v1/restore/copies`" })),
+    instructions: t.Optional(t.Array(t.String(), { description: "How an `admin` uses an open copy" })),
   },
   { title: "Restore" },
 );

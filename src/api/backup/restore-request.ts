@@ -37,11 +37,18 @@ type Body = Static<typeof RestoreRequestSchema>;
 /** The hosts' clocks may differ by this much. */
 const SKEW_MS = 5_000;
 
-/** Changes nothing. @throws {ApiProblem} 422 for a request that is wrong, 409 for one that the cluster cannot meet. */
+/**
+ * Changes nothing.
+ *
+ * @param hosts the best comes first. Absent: the standbys that could become primary.
+ * @returns also the size of the backup, or 0 for one that the request names.
+ * @throws {ApiProblem} 422 for a request that is wrong, 409 for one that the cluster cannot meet.
+ */
 export async function planRestore(
   ports: ApiPorts,
   body: Body,
-): Promise<{ readonly member: Member; readonly restore: RestoreRequest }> {
+  hosts?: readonly [Member, ...Member[]],
+): Promise<{ readonly member: Member; readonly restore: RestoreRequest; readonly bytes: number }> {
   const snapshot = readSnapshot(ports);
   refuseWhileFollowing(snapshot, "to restore");
   const aim = aimOf(body, ports.clock.wallMs());
@@ -54,12 +61,13 @@ export async function planRestore(
       `--timeline ${replaced.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
     );
   const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
-  const standbys = await standbysFor(ports, snapshot, body.member);
-  const { member, source } = await sourceOf(ports, body, standbys, { aim, expected });
+  const standbys = hosts ?? (await standbysFor(ports, snapshot, body.member));
+  const { member, source, backup } = await sourceOf(ports, body, standbys, { aim, expected });
   const target = { kind: aim.kind, value: aim.value };
   const accepted = body.acceptShorter === true ? ({ acceptsShorter: true } as const) : {};
   const skipped = body.skipVerify === true ? ({ skipsVerify: true } as const) : {};
-  return { member, restore: { target, source, restoreCommand, ...expected, ...accepted, ...skipped } };
+  const restore = { target, source, restoreCommand, ...expected, ...accepted, ...skipped };
+  return { member, restore, bytes: backup?.bytes ?? 0 };
 }
 
 /** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */
@@ -144,7 +152,7 @@ async function sourceOf(
   { from, command, skipVerify }: Body,
   standbys: readonly [Member, ...Member[]],
   { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
-): Promise<{ readonly member: Member; readonly source: RestoreRequest["source"] }> {
+): Promise<{ readonly member: Member; readonly source: RestoreRequest["source"]; readonly backup?: Backup }> {
   if (from !== undefined) return { member: standbys[0], source: { kind: "directory", value: from } };
   if (command !== undefined) return { member: standbys[0], source: { kind: "command", value: command } };
   const snapshot = readSnapshot(ports);

@@ -6,7 +6,8 @@
 
 import { t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
-import { RESTORE } from "../../cluster/backup/calls.ts";
+import { LOOK_BACK, RESTORE } from "../../cluster/backup/calls.ts";
+import type { LookBackReport } from "../../cluster/backup/look-back.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -36,7 +37,7 @@ export const restoreRoutes = [
   read("GET /v1/restore", {
     scope: "viewer",
     group: "backups",
-    summary: "List restores, by member",
+    summary: "List restores and temporary copies, by member",
     answers: { 200: t.Array(RestoreSchema) },
     show: ({ ports, caller }) => describeAll(ports, mayDo(caller.scopes, "admin")),
   }),
@@ -112,21 +113,45 @@ export const restoreRoutes = [
   }),
 ];
 
-async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
+/** A member's restore comes before its temporary copy. @param withOutput the caller is an `admin`. */
+export async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
   const { state } = readSnapshot(ports);
   const members = state.members.filter(({ kind }) => kind === "data");
-  const answers = await Promise.all(
-    members.map(async (member) => ({
-      member,
-      answer: await ports.ask(member.id, RESTORE, {
-        kind: "describe-restore",
-        ...(withOutput ? { withOutput } : {}),
-      }),
-    })),
-  );
-  return answers.flatMap(({ member, answer }) =>
-    answer.ok && answer.value !== null ? [describeRestore(member, answer.value)] : [],
-  );
+  const describe = async (member: Member) => {
+    const [restore, copy] = await Promise.all([
+      ports.ask(member.id, RESTORE, { kind: "describe-restore", ...(withOutput ? { withOutput } : {}) }),
+      ports.ask(member.id, LOOK_BACK, { kind: "describe-look-back" }),
+    ]);
+    const own = restore.ok && restore.value !== null ? [describeRestore(member, restore.value)] : [];
+    return copy.ok && copy.value !== null ? [...own, ...describeCopy(member, copy.value, withOutput)] : own;
+  };
+  return (await Promise.all(members.map(describe))).flat();
+}
+
+/** A copy that was closed has no entry, and neither has a search. Only an `admin` reads the names in the instructions. */
+function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin: boolean): RestoreDocument[] {
+  const { operationId: operation, phase, message, target, instructions } = report;
+  if (target === undefined || phase === "succeeded") return [];
+  const about = {
+    member,
+    operation,
+    target,
+    isTemporary: true,
+    reached: null,
+    position: null,
+    keptIn: null,
+  } as const;
+  if (phase === "failed") return [{ ...about, phase, problem: message }];
+  const shown = phase === "open" || phase === "recovering" ? phase : "copying";
+  return [
+    {
+      ...about,
+      phase: shown,
+      problem: null,
+      progress: message,
+      ...(isAdmin && instructions && { instructions }),
+    },
+  ];
 }
 
 /** The answer to a repeated request. @param operationId of the recovery that is meant; null: any. */
@@ -146,7 +171,7 @@ async function describeAgain(
 }
 
 /** A command may contain a key, so only its presence is recorded. */
-function detailOf({ target, source, history }: RestoreRequest): string {
+export function detailOf({ target, source, history }: RestoreRequest): string {
   const to = target.kind === "latest" ? "to the end of the archive" : `to ${target.kind} ${target.value}`;
   const on = history === undefined ? "" : ` on timeline ${history.timeline}`;
   return `${source.kind === "directory" ? source.value : "from a shell command"}, ${to}${on}`;

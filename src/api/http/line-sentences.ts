@@ -8,6 +8,8 @@ const HOST_WORK = {
   "restore-adopt": "is to become primary with restored data",
   "restore-forget": "removes the data that a restore has kept",
   rehearsal: "runs a restore test",
+  "restore-find": "searches the WAL",
+  "restore-open": "opens a temporary copy",
 } as const;
 
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {

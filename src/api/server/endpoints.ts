@@ -3,6 +3,7 @@
 import { backupRoutes } from "../backup/backup-routes.ts";
 import { expiryRoutes } from "../backup/expiry-routes.ts";
 import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
+import { lookBackRoutes } from "../backup/look-back-routes.ts";
 import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
@@ -117,6 +118,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     rehearsalRoutes,
     stateKeyRoutes,
     restoreRoutes,
+    lookBackRoutes,
     parameterRoutes,
     suggestRoutes,
     specRoutes,

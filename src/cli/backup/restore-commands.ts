@@ -14,7 +14,7 @@ import { describeTime } from "./describe-target.ts";
 
 const POLL_MS = 500;
 /** Members archive WAL, start PostgreSQL or remove data before they answer. */
-const WRITE_DEADLINE_MS = 200_000;
+export const WRITE_DEADLINE_MS = 200_000;
 const PROGRESS_MS = 5_000;
 const SILENCE_MS_MAX = 60_000;
 const NO_SECOND_QUESTION =
@@ -27,7 +27,7 @@ export function restoreCommand(ports: CliPorts) {
   return new Command("restore")
     .summary("point-in-time recovery (PITR) from a backup")
     .description(
-      "Point-in-time recovery (PITR): restores PostgreSQL's data to an earlier time, from a base backup and the WAL archive. The cluster keeps its members and settings.",
+      "Point-in-time recovery (PITR), from a base backup and the WAL archive. 'find', 'open' and 'close' bring a table or a database back while the cluster goes on. 'begin' restores all of PostgreSQL's data to an earlier time; the cluster keeps its members and settings.",
     )
     .addCommand(beginCommand(ports), { isDefault: true })
     .addCommand(adoptCommand(ports))
@@ -35,12 +35,9 @@ export function restoreCommand(ports: CliPorts) {
     .addCommand(forgetCommand(ports));
 }
 
-function beginCommand(ports: CliPorts) {
-  return clientCommand("begin")
-    .summary("restore the cluster to a time, WAL position or restore point")
-    .description(
-      "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. A terminal asks before the copy begins. The standby's previous data is kept until 'guacamole restore forget'.",
-    )
+/** A command with the options for the target and the backup of a recovery. */
+export function recoveryCommand(name: string) {
+  return clientCommand(name)
     .option("--to <time>", "recover to this time: '2027-01-31 14:03', UTC unless it names a zone")
     .option("--to-lsn <lsn>", "recover to this WAL position")
     .option("--to-name <name>", "recover to this restore point")
@@ -56,7 +53,21 @@ function beginCommand(ports: CliPorts) {
       "--from <directory>",
       "the base backup, on the standby's host (default: guacamole chooses one of its own)",
     )
-    .option("--command <command>", "a command that fetches a base backup into the directory %p")
+    .option("--command <command>", "a command that fetches a base backup into the directory %p");
+}
+
+/** Those options, as the fields of a request. */
+export function recoveryOf(options: ReturnType<ReturnType<typeof recoveryCommand>["opts"]>) {
+  const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command } = options;
+  return { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command };
+}
+
+function beginCommand(ports: CliPorts) {
+  return recoveryCommand("begin")
+    .summary("restore the cluster to a time, WAL position or restore point")
+    .description(
+      "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. A terminal asks before the copy begins. The standby's previous data is kept until 'guacamole restore forget'.",
+    )
     .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
     .option("--only-recover", "stop once the backup is recovered, and leave the cluster unchanged")
     .option(...YES)
@@ -66,8 +77,7 @@ function beginCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member } =
-        options;
+      const { to, toLsn, toName, from, member } = options;
       const point =
         toLsn ?? (toName === undefined ? "the end of the archive" : `the restore point ${toName}`);
       const target = to === undefined ? point : describeTime(ports, options, to);
@@ -75,7 +85,7 @@ function beginCommand(ports: CliPorts) {
       const adopts = options.onlyRecover !== true;
       if (adopts) await askFirst(ports, options, `${words}\n${NO_SECOND_QUESTION}`);
       const begun = await client.post("/v1/restore", {
-        body: { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member },
+        body: { ...recoveryOf(options), member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
       // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
@@ -102,7 +112,7 @@ function adoptCommand(ports: CliPorts) {
     .action(async (member, options) => {
       const client = await openClient(ports, options);
       const known = await client.get("/v1/restore");
-      const ready = known.find((each) => each.member === member);
+      const ready = known.find((each) => each.member === member && !each.isTemporary);
       if (ready?.reached != null && ready.phase !== "failed") printRecovered(ports, ready);
       else
         printProgress(
@@ -144,8 +154,8 @@ function printRecovered(ports: CliPorts, { member, reached, timeline, missing }:
 
 function listCommand(ports: CliPorts) {
   return clientCommand("status")
-    .summary("show restores and the previous data that they have kept")
-    .description("Shows each member's restore, where recovery ended, and where the previous data is kept.")
+    .summary("show restores, temporary copies, and the previous data that is kept")
+    .description("Shows each member's restore or copy, where recovery ended, and where old data is kept.")
     .addHelpText("after", "\nExample:\n  guacamole restore status")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores));
 }
@@ -171,17 +181,17 @@ function forgetCommand(ports: CliPorts) {
         deadlineMs: WRITE_DEADLINE_MS,
       });
       printResult(ports, options.output, left, (restores) =>
-        restores.some((each) => each.member === member)
+        restores.some((each) => each.member === member && !each.isTemporary)
           ? renderRestores(restores)
           : `Any data that ${member} had kept from a restore is removed. The data in use is unchanged.\n`,
       );
     });
 }
 
-async function untilRecovered(
+export async function untilRecovered(
   ports: CliPorts,
   client: Client,
-  begun: RestoreDocument,
+  begun: Pick<RestoreDocument, "member" | "operation" | "isTemporary">,
 ): Promise<RestoreDocument> {
   const { member, operation } = begun;
   let shown = { phase: "", line: "", atMs: 0 };
@@ -210,7 +220,7 @@ async function untilRecovered(
       throw new CliError(
         EXIT.unknown,
         "The backup is still being recovered; the cluster is unchanged.",
-        `'guacamole restore status' shows the result, and 'guacamole restore forget ${member}' cancels it.`,
+        `'guacamole restore status' shows the result, and ${begun.isTemporary ? `'guacamole restore close ${member}'` : `'guacamole restore forget ${member}'`} cancels it.`,
       );
   }
 }
@@ -284,7 +294,7 @@ function waitsOf({ writableReason, members, decision }: ClusterDocument): string
   ].join("; ");
 }
 
-function renderRestores(all: readonly RestoreDocument[]): string {
+export function renderRestores(all: readonly RestoreDocument[]): string {
   if (all.length === 0) return "No member reports a restore, or data that is kept from one.\n";
   const rows = all.map(({ member, phase, target }) => [member, phase, target]);
   // Sentences and paths would make every row hundreds of columns wide.
@@ -296,5 +306,10 @@ function renderRestores(all: readonly RestoreDocument[]): string {
     ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
   ]);
   const table = renderTable(["member", "state", "target"], rows);
-  return `${table}${renderLines(notes)}`;
+  const uses = all.flatMap(({ member, instructions }) =>
+    instructions
+      ? [`Run these on ${member}, and 'guacamole restore close ${member}' at the end.`, ...instructions]
+      : [],
+  );
+  return `${table}${renderLines([...notes, ...uses])}`;
 }

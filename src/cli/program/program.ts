@@ -1,5 +1,6 @@
 import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { backupCommand } from "../backup/backup-commands.ts";
+import { withLookBack } from "../backup/look-back-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
 import { walCommand } from "../backup/wal-commands.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -150,7 +151,7 @@ export function createProgram(
     .commandsGroup("Backup, recovery and emergency access")
     .addCommand(breakGlassCommand(ports, finish))
     .addCommand(backupCommand(ports))
-    .addCommand(restoreCommand(ports))
+    .addCommand(withLookBack(restoreCommand(ports), ports))
     .addCommand(backupStateCommand(ports))
     .addCommand(recoverCommand(ports))
     .addCommand(supportBundleCommand(ports))

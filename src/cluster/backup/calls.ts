@@ -6,6 +6,7 @@ import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
 import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
+import type { LookBackQuestion, LookBackReport } from "./look-back.ts";
 import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
@@ -118,4 +119,13 @@ export const RESTORE = hostCall({
   request: trusted<RestoreQuestion>,
   answer: trusted<RestoreReport | null>,
   answerField: "restore",
+});
+
+/** Has a member search the WAL, open or close a temporary copy, or report on either. Null: it has never done that. */
+export const LOOK_BACK = hostCall({
+  method: "look-back",
+  deadlineMs: 55_000,
+  request: trusted<LookBackQuestion>,
+  answer: trusted<LookBackReport | null>,
+  answerField: "report",
 });

@@ -25,6 +25,9 @@ export type RehearsalQuestion =
   | { readonly kind: "begin-rehearsal"; readonly rehearsal: RehearsalRequest }
   | { readonly kind: "describe-rehearsal" };
 
+/** The last two are phases of the work in `look-back.ts`. */
+type WorkPhase = "copying" | "verifying" | "recovering" | "checking" | "open" | "searching";
+
 /** What a member's supervisor says of its last rehearsal. Every `viewer` reads it, so it has no rows and no error texts of queries. */
 export interface RehearsalReport {
   readonly operationId: string;
@@ -33,7 +36,7 @@ export interface RehearsalReport {
   readonly backupAtMs: number;
   readonly point: Position;
   /** The last two come when the copy is gone. */
-  readonly phase: "copying" | "verifying" | "recovering" | "checking" | "removing" | "succeeded" | "failed";
+  readonly phase: WorkPhase | "removing" | "succeeded" | "failed";
   /** The progress, or the result. */
   readonly message: string;
   /** Absent: it has not failed, or for a reason that says nothing of the backup. */

@@ -25,6 +25,8 @@ export const HOST_OPERATIONS = {
   "restore-adopt": 6,
   "restore-forget": 6,
   rehearsal: 6,
+  "restore-find": 8,
+  "restore-open": 8,
 } as const;
 
 export type HostOperationKind = keyof typeof HOST_OPERATIONS;

@@ -52,6 +52,15 @@ const CANCEL = "'guacamole operation cancel ID' ends it.";
 const CANCEL_EARLY =
   "Until the primary shuts down, 'guacamole operation cancel ID' ends it, unless that primary holds a lease (as with async durability).";
 
+/** The rules of work that reads backups or the archive on one host, and that cannot outlast a change of the major. */
+const OF_RESTORE: Omit<OperationRules, "name"> = {
+  claims: ({ memberId }) => ({ shares: ["major", `host:${memberId}`] }),
+  yieldsTo: { remove: "ends" },
+  wayOut: CANCEL,
+  isCancellableWork: true,
+  readsBackups: true,
+};
+
 export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = {
   initialize: {
     name: "initialization",
@@ -168,14 +177,10 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
     isCancellableWork: true,
     readsBackups: true,
   },
-  restore: {
-    name: "restore",
-    claims: ({ memberId }) => ({ shares: ["major", `host:${memberId}`] }),
-    yieldsTo: { remove: "ends" },
-    wayOut: CANCEL,
-    isCancellableWork: true,
-    readsBackups: true,
-  },
+  restore: { ...OF_RESTORE, name: "restore" },
+  "restore-find": { ...OF_RESTORE, name: "search of the WAL" },
+  // It runs for as long as the copy exists, so that `status` shows it.
+  "restore-open": { ...OF_RESTORE, name: "temporary copy" },
   "restore-adopt": {
     name: "adoption of restored data",
     // If its host is lost after the promotion, the restore is repeated on another member, and this one is cloned.

@@ -2,6 +2,7 @@
 import { assert } from "../../base/assert.ts";
 import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
+import type { LookBackReport } from "../../cluster/backup/look-back.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
@@ -17,6 +18,7 @@ export interface HostOperationView {
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
   readonly rehearsal?: RehearsalReport | null;
+  readonly lookBack?: LookBackReport | null;
   /** For how long this member has seen the operation, and since its last line. */
   readonly seenForMs: number;
   readonly silentForMs: number;
@@ -40,23 +42,22 @@ export function followHostOperation(view: HostOperationView): Step | null {
   const update = updateOf(view) ?? unheardOf(view);
   if (update === null) return null;
   if ("status" in update) return { kind: "finish-operation", operationId, ...update };
-  if (operation.cancelledBy !== undefined) return null;
+  // An open copy has nothing new to say until it is closed.
+  if (operation.cancelledBy !== undefined || operation.phase === "open") return null;
   // Ever more rarely, so that the log of long work fits its limit.
   const isDue = update.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
   return isDue ? { kind: "progress-operation", operationId, ...update } : null;
 }
 
-function updateOf({
-  operation,
-  reign,
-  featureLevel,
-  backups,
-  restore,
-  rehearsal,
-}: HostOperationView): OperationUpdate | null {
+function updateOf(view: HostOperationView): OperationUpdate | null {
+  const { operation, reign, featureLevel, backups, restore, rehearsal, lookBack } = view;
   if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return ofRestore(restore);
   if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign, featureLevel);
+  if (lookBack?.operationId === operation.id) {
+    const { phase, message } = lookBack;
+    return phase === "succeeded" || phase === "failed" ? { status: phase, message } : { phase, message };
+  }
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
   if (operation.kind !== "restore-adopt" || restore?.phase !== "adopted" || !isPrimary) return null;
   // Below feature level 7 the leader may be of a release that would never end it.
@@ -134,6 +135,8 @@ const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, mess
   "restore-adopt": [ADOPTED_MS, unreported("restore status")],
   "restore-forget": [ADOPTED_MS, unreported("restore status")],
   rehearsal: [PASSED_ON_MS, "the request to start it never reached its host"],
+  "restore-find": [PASSED_ON_MS, "the request to start it never reached its host"],
+  "restore-open": [PASSED_ON_MS, unreported("restore status")],
 };
 
 /** The supervisor has no report of this operation. */

@@ -38,7 +38,7 @@ const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
 /** No commit waits for the disk. */
-const SERVER = {
+export const SERVER = {
   port: String(PORT),
   unix_socket_permissions: "0700",
   fsync: "off",
@@ -248,7 +248,7 @@ const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn A
 const HALF_DROPPED = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit = -2";
 
 /** They hold their locks for ever. */
-const END_PREPARED = `
+export const END_PREPARED = `
   SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec`;
 
 /**

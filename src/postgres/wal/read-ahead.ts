@@ -85,7 +85,7 @@ async function readFrom(
 }
 
 /** The number of a late segment whose first commit is not after this time, or of the first segment. Steps double, and then halve. */
-async function segmentBefore(source: WalSource, atUs: number): Promise<number> {
+export async function segmentBefore(source: WalSource, atUs: number): Promise<number> {
   let early = Math.floor(source.redoLsn / source.pages.form.segmentBytes);
   let late = Infinity;
   for (let step = 1; early + 1 < late; step *= 2) {

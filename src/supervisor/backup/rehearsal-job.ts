@@ -5,16 +5,18 @@
 import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statfsSync, writeSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { assert } from "../../base/assert.ts";
+import { assert, defined } from "../../base/assert.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Clock } from "../../base/clock.ts";
 import { formatDuration } from "../../base/duration.ts";
 import type { Log, LogFields } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
+import type { CopyRequest, LookBackReport, SearchRequest } from "../../cluster/backup/look-back.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { lackOf } from "../../cluster/status/disk-room.ts";
 import { directoryId, rehearsedPostgresIn, signalOwn } from "../../outside/own-processes.ts";
+import type { AskedServer } from "../../postgres/backup/ask-catalog.ts";
 import { FaultFound } from "../../postgres/backup/fault-found.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
@@ -22,21 +24,27 @@ import { isWithin } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { Programs } from "../programs.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
-import { rehearse } from "./rehearse.ts";
+import { openCopy } from "./open-copy.ts";
+import { type RehearsalRun, rehearse } from "./rehearse.ts";
 import { type CopyOptions, removeCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
+import { searchWal } from "./search-wal.ts";
 
-export interface RehearsalJob {
+/** It has one of the three. */
+export type WorkRequest = Partial<{ rehearsal: RehearsalRequest; copy: CopyRequest; search: SearchRequest }>;
+
+/** `socket` is that of the member's own server. */
+export interface RehearsalJob extends Pick<AskedServer, "socket"> {
   readonly paths: StatePaths;
   readonly installation: Installation;
   /** It holds the copy, and nothing else. */
   readonly directory: string;
   /** Null: the directory is removed. */
-  readonly request: RehearsalRequest | null;
+  readonly request: WorkRequest | null;
 }
 
-export type Progress = Pick<RehearsalReport, "phase" | "message">;
-export type Ending = Pick<RehearsalReport, "phase" | "message" | "fault" | "isProven">;
+export type Progress = Pick<LookBackReport, "phase" | "message" | "instructions">;
+export type Ending = Omit<LookBackReport, "operationId"> & Pick<RehearsalReport, "fault" | "isProven">;
 
 /** Any of it shows that the disk answers. */
 export interface News {
@@ -45,7 +53,7 @@ export interface News {
   readonly logged?: { readonly level: keyof Log; readonly event: string; readonly fields: LogFields };
 }
 
-interface Work extends CopyOptions {
+interface Work extends CopyOptions, Pick<RehearsalJob, "socket"> {
   readonly directory: string;
   readonly clock: Clock;
   readonly cancel: AbortController;
@@ -64,7 +72,7 @@ const OTHER_DISK =
 /** @param shutdown ends a rehearsal, as the end of the supervisor does. A removal goes on. */
 export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Promise<void> {
   const cancel = new AbortController();
-  const interrupt = () => cancel.abort(new Error("the restore test was interrupted. Start it again"));
+  const interrupt = () => cancel.abort(new Error("it was interrupted. Start it again"));
   if (shutdown.aborted) interrupt();
   shutdown.addEventListener("abort", interrupt);
   const tell = (news: News): void => {
@@ -77,10 +85,10 @@ export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Prom
   };
   const job = parseJson(await Bun.stdin.text()) as RehearsalJob;
   try {
-    const work = { ...placeOf(job), clock, cancel, tell, log: logBy(tell) };
+    const work = { ...job, ...placeOf(job), clock, cancel, tell, log: logBy(tell) };
     await remove(work);
-    const message = job.request === null ? "" : await rehearseIn(work, job.request);
-    tell({ ending: { phase: "succeeded", message } });
+    const result = job.request === null ? { message: "" } : await workIn(work, job.request);
+    tell({ ending: { phase: "succeeded", ...result } });
   } catch (error) {
     const { aborted, reason } = cancel.signal;
     const fault =
@@ -136,24 +144,24 @@ async function remove(work: Work): Promise<void> {
   });
 }
 
-async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string> {
-  const { directory, paths, clock, cancel, tell } = work;
-  const { backup, source } = request;
+async function workIn(work: Work, { rehearsal, copy, search }: WorkRequest): Promise<Omit<Ending, "phase">> {
+  const { socket, directory, paths, installation, clock, cancel, tell } = work;
+  const source = (rehearsal ?? copy)?.source;
   const parent = dirname(directory);
   if (!existsSync(parent))
     throw new Error(`the rehearsal-dir ${parent} does not exist. Is its disk mounted?`);
   if (isWithin(parent, paths.dataDirectory))
     throw new Error(`the rehearsal-dir ${parent} is inside the data directory, so backups would copy it`);
-  requireRoom(parent, backup.bytes + MARGIN_BYTES);
+  requireRoom(parent, search ? 0 : ((rehearsal?.backup ?? copy)?.bytes ?? 0) + MARGIN_BYTES);
   mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(paths.stateDirectory))
     rmSync(join(paths.stateDirectory, name), { force: true });
   mkdirSync(directory, { mode: 0o700 });
-  const measured = new RestoreProgress(paths, clock, source.kind === "directory" ? source.value : null);
-  let present: Progress["phase"] = "copying";
-  const onProgress = (phase: Progress["phase"], message = "starting PostgreSQL"): void => {
+  const measured = new RestoreProgress(paths, clock, source?.kind === "directory" ? source.value : null);
+  let present: Progress["phase"] = search ? "searching" : "copying";
+  const onProgress: RehearsalRun["onProgress"] = (phase, message = "starting PostgreSQL", instructions) => {
     present = phase;
-    tell({ progress: { phase, message } });
+    tell({ progress: { phase, message, ...(instructions && { instructions }) } });
   };
   const look = async (): Promise<void> => {
     requireRoom(directory, 0);
@@ -162,11 +170,22 @@ async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string
     const text = await measured.describe(phase);
     if (measured.stillMs > STILL_MS_MAX)
       throw new Error(
-        `the restore test made no progress for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
+        `it made no progress for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
       );
     if (text !== null && present === phase) onProgress(phase, text);
   };
-  return watching(work, look, () => rehearse({ ...work, signal: cancel.signal, onProgress }, request));
+  const run = { ...work, signal: cancel.signal, onProgress };
+  const live = {
+    socket,
+    binDirectory: installation.binDirectory,
+    major: installation.major,
+    signal: run.signal,
+  };
+  return watching(work, look, async () => {
+    if (search) return searchWal(run, live, search);
+    if (copy) return { message: await openCopy(run, live, copy) };
+    return { message: await rehearse(run, defined(rehearsal, "the request names its work")) };
+  });
 }
 
 /** Repeats `look` during the step. Its error cancels the rehearsal. */
@@ -198,6 +217,6 @@ function requireRoom(place: string, bytes: number): void {
   const lack = lackOf({ ...room, freeInodes: ffree, totalInodes: files }, false);
   if (lack === null) return;
   const left = lack === "bytes" ? renderBytes(freeBytes) : `${ffree} inodes`;
-  const what = bytes === 0 ? "the restore test was stopped" : `the copy takes about ${renderBytes(bytes)}`;
+  const what = bytes === 0 ? "it was stopped" : `the copy takes about ${renderBytes(bytes)}`;
   throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
 }

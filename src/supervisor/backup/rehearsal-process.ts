@@ -52,12 +52,16 @@ export async function removeApart(parts: RehearsingParts, directory: string): Pr
 }
 
 function start(
-  { paths, installation, clock, log, rehearsalCommand }: RehearsingParts,
+  { paths, installation, postmaster, clock, log, rehearsalCommand }: RehearsingParts,
   what: Pick<RehearsalJob, "directory" | "request">,
   onProgress: (progress: Progress) => void,
 ) {
   const { binDirectory, version, major } = installation;
-  const job: RehearsalJob = { ...what, paths, installation: { binDirectory, version, major } };
+  const socket = postmaster.place && {
+    directory: postmaster.place.socketDirectory,
+    port: postmaster.place.port,
+  };
+  const job: RehearsalJob = { ...what, socket, paths, installation: { binDirectory, version, major } };
   let started: StartedProcess | null = null;
   let told: Ending | null = null;
   let ending: Ending | null = null;
@@ -85,7 +89,7 @@ function start(
   })
     .then((done) => (done.ok ? "it printed nothing" : done.error.message), messageOf)
     .then((why) => {
-      ending = told ?? { phase: "failed", message: `the restore test ended without a result: ${why}` };
+      ending = told ?? { phase: "failed", message: `it ended without a result: ${why}` };
       wake();
     });
   return {

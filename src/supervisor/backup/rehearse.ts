@@ -20,15 +20,17 @@ import { recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 
 export interface RehearsalRun extends CopyOptions {
+  /** It holds the copy, and nothing else. */
+  readonly directory: string;
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** Without a text, the files say how far it is. */
-  readonly onProgress: (phase: RehearsalReport["phase"], text?: string) => void;
+  readonly onProgress: (phase: RehearsalReport["phase"], text?: string, instructions?: string[]) => void;
 }
 
 /** pgBackRest would share the spool and the lock of the server that lives, and its restore empties that spool. */
 const OWN_SPOOL = "export PGBACKREST_SPOOL_PATH=%p.spool; ";
-const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
+export const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** Beside the copy. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
@@ -37,10 +39,8 @@ const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
 export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Promise<string> {
-  const { paths, installation, clock, signal, onProgress } = run;
-  const tablespaceHome = join(dirname(paths.restoreDirectory), TABLESPACE_HOME);
-  mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
-  const options = { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true } as const;
+  const { paths, installation, signal, onProgress } = run;
+  const options = inOwnPlace(run);
   await bring(options, request);
   const { binDirectory, major } = installation.ofBackup(paths.restoreDirectory);
   const place = { binDirectory, dataDirectory: paths.restoreDirectory, signal };
@@ -48,27 +48,43 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
   const files = isDirectory ? await checkFiles(place) : { passed: "files by pgBackRest" };
   const control = await controlOf(place, paths.restoreDirectory);
-  const copy = {
-    ...place,
-    major,
-    workDirectory: paths.stateDirectory,
-    memberConfigFile: paths.configFile,
-    memberDataDirectory: paths.dataDirectory,
-    preparedMax: control.limits.max_prepared_transactions,
-    isBesideData: run.data.contents().kind !== "absent",
-    isBackground: true,
-    target: null,
-    timeline: "current",
-    restoreCommand: null,
-    clock,
-    onProgress: (text: string) => onProgress("checking", text),
-  } as const;
+  const copy = { ...copyOf(run, control), major, onProgress: (text: string) => onProgress("checking", text) };
   onProgress("recovering");
   const reachedAt = await recover(options, request, control);
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
   const findings = [files, await checkPages(copy), ...(await checkContents(copy, request.checks))];
   return `${request.backup.name} was recovered to a restore point made at ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
+}
+
+/** Makes the copy's tablespaces beside it, so that nothing is written into the member's. */
+export function inOwnPlace(run: RehearsalRun): RehearsalRun {
+  const tablespaceHome = join(run.directory, TABLESPACE_HOME);
+  mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
+  return { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true };
+}
+
+/** What a server on the recovered copy is started with. */
+export function copyOf({ paths, installation, data, clock, signal }: RehearsalRun, control: ControlData) {
+  return {
+    binDirectory: installation.ofBackup(paths.restoreDirectory).binDirectory,
+    dataDirectory: paths.restoreDirectory,
+    workDirectory: paths.stateDirectory,
+    memberConfigFile: paths.configFile,
+    memberDataDirectory: paths.dataDirectory,
+    preparedMax: control.limits.max_prepared_transactions,
+    isBesideData: data.contents().kind !== "absent",
+    isBackground: true,
+    target: null,
+    timeline: "current",
+    restoreCommand: null,
+    clock,
+    signal,
+  };
+}
+
+export function withOwnSpool(source: RehearsalRequest["source"]): RehearsalRequest["source"] {
+  return source.kind === "command" ? { ...source, value: `${OWN_SPOOL}${source.value}` } : source;
 }
 
 function summaryOf(findings: readonly Finding[]): string {
@@ -81,9 +97,8 @@ function summaryOf(findings: readonly Finding[]): string {
 /** A directory's files are judged by `pg_verifybackup`, once they are copied. */
 async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void> {
   const { source, backup } = request;
-  const value = source.kind === "command" ? `${OWN_SPOOL}${source.value}` : source.value;
   try {
-    await copyBackup(run, { ...source, value }, run.signal);
+    await copyBackup(run, withOwnSpool(source), run.signal);
   } catch (error) {
     if (!(error instanceof CommandFailed))
       throw new Error(`the backup cannot be copied: ${messageOf(error)}. ${NOT_THE_BACKUP}`);

@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
+import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import { NONE_ENDED } from "../../cluster/pooler/renewal.ts";
 import { writeHistories } from "../../postgres/backup/taken-timelines.ts";
 import { formOf } from "../../postgres/control-data.ts";
@@ -53,7 +54,8 @@ export interface AnsweringParts extends Parts {
   readonly backups: Backups;
   readonly expiring: Expiring;
   readonly restoring: Restoring;
-  readonly rehearsing: Rehearsing;
+  readonly rehearsing: Rehearsing<RehearsalReport>;
+  readonly lookingBack: Rehearsing;
   readonly upgrading: Upgrading;
   readonly pooler: PoolerKeeper;
   readonly leases: LeaseKeeper;
@@ -245,10 +247,20 @@ export const HANDLERS = {
   "cancel-work": ({ jobs }, { operationId }) => jobs.cancel(operationId),
 
   "begin-rehearsal": async ({ rehearsing }, { rehearsal, place }) => {
-    rehearsing.begin(rehearsal, place);
+    const { operationId, backup, point } = rehearsal;
+    const about = { operationId, backup: backup.name, backupAtMs: backup.endedAtMs };
+    rehearsing.begin({ rehearsal }, { ...about, point: { timeline: point.timeline, lsn: point.lsn } }, place);
     return { rehearsal: rehearsing.report };
   },
   "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
+
+  "begin-look-back": ({ lookingBack }, { operationId, place, ...work }) => {
+    const target = work.copy && `${work.copy.target.kind} ${work.copy.target.value}`.trim();
+    lookingBack.begin(work, { operationId, ...(target && { target }) }, place);
+    return { report: lookingBack.report };
+  },
+  "describe-look-back": ({ lookingBack }) => ({ report: lookingBack.report }),
+  "close-look-back": ({ lookingBack }) => lookingBack.close().then(() => ({ report: lookingBack.report })),
 
   "begin-upgrade-step": ({ upgrading }, request) => upgrading.begin(request),
   "switch-upgrade": ({ upgrading }, request) => upgrading.switch(request),

@@ -3,6 +3,7 @@ import { parseIpNetwork } from "../../base/ip-network.ts";
 import type { NotedArchive } from "../../cluster/backup/archive.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
+import type { CopyRequest, SearchRequest } from "../../cluster/backup/look-back.ts";
 import type { RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import type { LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
@@ -78,7 +79,7 @@ const RECOVERY = {
   systemIdentifier: optional(text),
 };
 
-export const restoreRequest = object({
+const RESTORE = {
   ...RECOVERY,
   target: kindAndValue(["latest", "time", "lsn", "name"]),
   lastWal: optional(nullable(walFile)),
@@ -90,7 +91,22 @@ export const restoreRequest = object({
   acceptsShorter: flag,
   skipsVerify: flag,
   loneBackup: optional(text),
-} satisfies AllOf<RestoreRequest>);
+} satisfies AllOf<RestoreRequest>;
+
+export const restoreRequest = object(RESTORE);
+
+const COPY = { bytes: whole, forMs: whole, database: text, table: nullable(text), addresses: texts };
+
+export const copyRequest = object({ ...RESTORE, ...COPY } satisfies AllOf<CopyRequest>);
+
+export const searchRequest = object({
+  restoreCommand: text,
+  history: object({ timeline: timelineId, ancestors }),
+  oldestWal: nullable(walFile),
+  sinceMs: whole,
+  untilMs: whole,
+  minRows: whole,
+} satisfies AllOf<SearchRequest>);
 
 export const lonePlan = object({
   tool: backupTool,

@@ -9,6 +9,7 @@ import type {
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type RepositoryStanza, STANZA_STEPS } from "../../cluster/backup/backup-tool.ts";
 import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
+import type { LookBackReport } from "../../cluster/backup/look-back.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
@@ -63,6 +64,7 @@ import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,
+  copyRequest,
   guardedGrant,
   healthPlace,
   insidePath,
@@ -74,6 +76,7 @@ import {
   removalStep,
   restoreRequest,
   sealedState,
+  searchRequest,
 } from "./message-fields.ts";
 
 /** The archive, or the storage for backups, may be far away. */
@@ -122,6 +125,8 @@ const STOP = {
 };
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
+/** See `RehearsalPlace`. */
+const PLACE = { place: optional(object({ directory: text, member: text })) };
 const FINISH = { withinMs: whole };
 
 const ending = trusted<{ readonly ending: Ending | null }>;
@@ -129,6 +134,7 @@ const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
 const backups = trusted<{ readonly backups: BackupReport }>;
 const restore = trusted<{ readonly restore: RestoreReport | null }>;
 const rehearsal = trusted<{ readonly rehearsal: RehearsalReport | null }>;
+const lookBack = trusted<{ readonly report: LookBackReport | null }>;
 const connections = trusted<{ readonly connections: Ended }>;
 const pooler = trusted<{ readonly pooler: PoolerReport }>;
 
@@ -509,11 +515,21 @@ export const MESSAGES = {
 
   // `RehearsalQuestion` describes these.
   "begin-rehearsal": message({
-    request: { rehearsal: rehearsalRequest, place: optional(object({ directory: text, member: text })) },
+    request: { rehearsal: rehearsalRequest, ...PLACE },
     answer: rehearsal,
     deadlineMs: 20_000,
   }),
   "describe-rehearsal": message({ answer: rehearsal, deadlineMs: 20_000 }),
+
+  // `LookBackQuestion` describes these.
+  "begin-look-back": message({
+    request: { operationId: text, search: optional(searchRequest), copy: optional(copyRequest), ...PLACE },
+    answer: lookBack,
+    deadlineMs: 20_000,
+  }),
+  "describe-look-back": message({ answer: lookBack, deadlineMs: 5_000 }),
+  /** It is answered once the copy is gone, and refused if its files stay. */
+  "close-look-back": message({ answer: lookBack, deadlineMs: RESTORE_MS }),
 
   // `Action` describes these three. Looks show the result.
   "begin-upgrade-step": message({

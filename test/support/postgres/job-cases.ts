@@ -90,6 +90,15 @@ const rehearse = ({ operationId }: JobScene, value: string): SupervisorRequest =
   },
 });
 
+const openCopy = ({ operationId }: JobScene, value: string): SupervisorRequest => ({
+  kind: "begin-look-back",
+  operationId,
+  copy: {
+    ...{ target: { kind: "latest", value: "" }, source: { kind: "command", value }, restoreCommand: "false" },
+    ...{ bytes: 1, forMs: WAIT_MS_MAX, database: "postgres", table: null, addresses: [] },
+  },
+});
+
 export const JOB_CASES: Readonly<Record<JobKind, JobCase>> = {
   preparation: {
     on: "empty",
@@ -174,6 +183,18 @@ export const JOB_CASES: Readonly<Record<JobKind, JobCase>> = {
       await untilIdle(scene.host);
       expect(await scene.host.rehearsal({ kind: "describe-rehearsal" })).toMatchObject({ phase: "failed" });
       expect(existsSync(scene.host.paths.rehearsalDirectory)).toBe(false);
+    },
+  },
+  copy: {
+    on: "primary",
+    request: (scene) => openCopy(scene, scene.programs.hang),
+    async finish(scene) {
+      await scene.host.ask(openCopy(scene, "mkdir %p"));
+      await untilIdle(scene.host);
+      expect(await scene.host.respond({ kind: "describe-look-back" })).toMatchObject({
+        report: { phase: "failed" },
+      });
+      expect(existsSync(`${scene.host.paths.dataDirectory}.guacamole-copy`)).toBe(false);
     },
   },
 };

@@ -182,7 +182,13 @@ const DIFFERENT_ON_EACH_MAJOR = filesIn(
   // One server goes through its whole life.
   "supervisor-life",
   // These read the WAL or the control file.
-  ...["backup/before-drops", "backup/ended-segments", "failover/control-file", "failover/whole-records"],
+  ...[
+    "backup/before-drops",
+    "backup/ended-segments",
+    "backup/look-back",
+    "failover/control-file",
+    "failover/whole-records",
+  ],
   ...["failover/replay-end", "failover/reset-wal", "failover/torn-record", "replication/trim-wal"],
   "failover/spare-wal",
   // These write parameters and rules that came or went with a major.
@@ -330,6 +336,8 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     MANUAL,
     ...[
       "backup-and-restore",
+      "one-table",
+      "one-table-pgbackrest",
       "backup-schedule",
       "backup-retention",
       "rehearsals",

@@ -290,6 +290,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       backups: () => ok(null),
       prepare: () => ok(null),
       restore: () => ok(null),
+      "look-back": () => ok(null),
     },
     walTimes: new WalTimes(),
     ownRemoval: null,

@@ -53,6 +53,29 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "disconnect-clients", pids: [7, 8] },
   { kind: "trim-wal", beforeLsn: null, mostBytes: 1_024 },
   { kind: "end-stalled-logins" },
+  {
+    kind: "begin-look-back",
+    operationId: "o",
+    search: {
+      ...{ restoreCommand: "false", history: { timeline: 1 as TimelineId, ancestors: [] } },
+      ...{ oldestWal: null, sinceMs: 1, untilMs: 2, minRows: 3 },
+    },
+  },
+  {
+    kind: "begin-look-back",
+    operationId: "o",
+    copy: {
+      ...{
+        target: { kind: "lsn", value: "0/1" },
+        source: { kind: "directory", value: "/b" },
+        restoreCommand: "false",
+      },
+      ...{ bytes: 1, forMs: 2, database: "shop", table: "items", addresses: ["m1:5432"] },
+    },
+    place: { directory: "/spare", member: "m2" },
+  },
+  { kind: "describe-look-back" },
+  { kind: "close-look-back" },
   { kind: "find-cached", parts: [{ path: "global/1262_vm", offset: 0, blockBytes: 8_192 }] },
   { kind: "read-blocks", path: "pg_tblspc/9/PG_18_1/5/16384.1", runs: [{ offset: 0, bytes: 8_192 }] },
 ];

@@ -1,0 +1,43 @@
+/** Searches of the WAL, and temporary copies of the data at an earlier time. */
+import { t } from "elysia";
+import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { line, RestoreRequestSchema } from "./restore-documents.ts";
+
+export const SearchRequestSchema = t.Object(
+  {
+    since: line("The beginning of the period, like `2027-01-31 14:00`. Without a zone: UTC"),
+    until: t.Optional(line("Its end. Default: now")),
+    minRows: t.Optional(t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Default: 1000" })),
+    member: t.Optional(memberName),
+  },
+  { ...closed, title: "SearchRequest", examples: [{ since: "2027-01-31 14:00" }] },
+);
+
+const FoundChangeSchema = t.Object({
+  at: instant,
+  kind: t.String({ description: "drop-database, drop, truncate, rewrite, delete or update" }),
+  isUncertain: t.Boolean({ description: "The WAL does not tell this change from a harmless one" }),
+  database: t.String({ description: "Its name, or its OID if it no longer exists" }),
+  tables: t.Array(t.String(), { description: "The present names of up to 20 tables" }),
+  relations: t.Array(t.Number(), { description: "For `table` of a copy. Empty if there are over 200" }),
+  rows: orNull(t.Number({ description: "Only deleted and updated rows are counted" })),
+  toLsn: t.String({ description: "The recovery target just before the transaction" }),
+});
+
+export const SearchSchema = t.Object(
+  {
+    changes: t.Array(FoundChangeSchema, { description: "The newest 200, oldest first" }),
+    notes: t.Array(t.String(), { description: "What was not read or listed. Empty: the list is complete" }),
+  },
+  { title: "Search" },
+);
+
+export const CopyRequestSchema = t.Object(
+  {
+    ...RestoreRequestSchema.properties,
+    forSeconds: t.Optional(t.Integer({ minimum: 1, maximum: 7 * 86_400, description: "Default: 4 hours" })),
+    database: t.Optional(line("The name or OID of the database that is to come back, or has the table")),
+    table: t.Optional(line("A table's name, or the `relations` of a search with commas between them")),
+  },
+  { ...closed, title: "CopyRequest", examples: [{ toLsn: "0/5000148", database: "shop", table: "items" }] },
+);

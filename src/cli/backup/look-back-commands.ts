@@ -1,0 +1,125 @@
+/** `guacamole restore find`, `open` and `close`: they bring a table back while the cluster goes on. */
+import type { Command } from "@commander-js/extra-typings";
+import { toInstant, toLocalTime } from "../../api/http/instant.ts";
+import type { Contracts } from "../../api/server/endpoints.ts";
+import { parseDuration } from "../../base/duration.ts";
+import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { followOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
+import { numberFromOne, seconds } from "../client/typed-values.ts";
+import {
+  WRITE_DEADLINE_MS as deadlineMs,
+  recoveryCommand,
+  recoveryOf,
+  renderRestores,
+  untilRecovered,
+} from "./restore-commands.ts";
+
+/** Adds them to `guacamole restore`. */
+export function withLookBack(restore: Command, ports: CliPorts) {
+  return restore
+    .addCommand(findCommand(ports))
+    .addCommand(openCommand(ports))
+    .addCommand(closeCommand(ports));
+}
+
+function findCommand(ports: CliPorts) {
+  return clientCommand("find")
+    .summary("find the transactions that dropped, truncated, deleted or updated much")
+    .description(
+      "Searches the WAL for transactions that dropped a table or a database, truncated a table, or deleted or updated many rows. For each it prints the command that opens a copy of the data from just before it. The cluster does not change, and Ctrl-C cancels the search.",
+    )
+    .option("--since <time>", "how long ago, or a time, UTC unless it names a zone", "2h")
+    .option("--until <time>", "the end of the period (default: now)")
+    .option("--min-rows <count>", "leave out smaller deletes and updates (default: 1000)", numberFromOne)
+    .option("--member <member>", "the member whose host searches (default: the primary)")
+    .addHelpText("after", "\nExample:\n  guacamole restore find --since 30m --min-rows 10")
+    .action(async (options) => {
+      // This client still sends the cancellation after Ctrl-C.
+      const client = await openClient({ ...ports, interrupted: new AbortController().signal }, options);
+      const { since, until, minRows, member } = options;
+      const body = { since: timeOf(ports, since), until: until && timeOf(ports, until), minRows, member };
+      const begun = await client.post("/v1/restore/searches", { body, deadlineMs });
+      const params = { id: begun.id };
+      await followOperation(ports, client, begun).catch(async (error: unknown) => {
+        if (!ports.interrupted.aborted) throw error;
+        await client.post("/v1/operations/:id/cancel", { params });
+        throw new CliError(EXIT.failed, "The search is cancelled.");
+      });
+      const found = await client.get("/v1/restore/searches/:id", { params });
+      printResult(ports, options.output, found, renderSearch);
+    });
+}
+
+/** A duration stands for the time that long ago. The member reads all other text. */
+function timeOf({ clock }: CliPorts, text: string): string {
+  const ago = parseDuration(text);
+  return ago.ok ? toInstant(Math.max(0, clock.wallMs() - ago.value)) : text;
+}
+
+function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:id"]["answer"]): string {
+  const warnings = notes.map((note) => `Warning: ${note}`);
+  const none = "No such change was found. Try an earlier --since, or a lower --min-rows.";
+  if (changes.length === 0) return renderLines([none, ...warnings]);
+  const rows = changes.map(({ at, kind, isUncertain, database, tables, rows }) => {
+    return [
+      toLocalTime(Date.parse(at)),
+      `${kind}${isUncertain ? "?" : ""}`,
+      database,
+      `${rows ?? "-"}`,
+      tables.join(", ") || "-",
+    ];
+  });
+  const [head = "", ...lines] = renderTable(
+    ["committed", "change", "database", "rows", "tables"],
+    rows,
+  ).split("\n");
+  const listed = changes.flatMap(({ toLsn, database, relations }, at) => {
+    const table = relations.length === 0 ? "" : ` --table ${relations}`;
+    return [
+      lines[at] ?? "",
+      `  guacamole restore open --to-lsn ${toLsn} --database ${shellWord(database)}${table}`,
+    ];
+  });
+  const legend =
+    "Each command opens a copy from just before the change above it. A change with ? may be harmless, such as VACUUM FULL.";
+  return renderLines([head, ...listed, legend, ...warnings]);
+}
+
+function openCommand(ports: CliPorts) {
+  return recoveryCommand("open")
+    .summary("open a temporary copy of the data at an earlier time, to get a table back")
+    .description(
+      "Recovers a backup to the target on a standby's host, and runs that copy beside the cluster, which does not change. It prints how to connect, and the pg_dump command that brings the table or a dropped database back. Only PostgreSQL's system user on that host reaches the copy. 'guacamole restore close' or the time limit removes it.",
+    )
+    .option("--member <member>", "the member whose host runs the copy (default: a standby)")
+    .option("--database <database>", "the database to bring back, or that has the table: its name or OID")
+    .option("--table <table>", "the table to bring back: its name, or the numbers from 'restore find'")
+    .option("--for <duration>", "remove the copy after this time, at most 7d (default: 4h)", seconds)
+    .addHelpText("after", "\nExample:\n  guacamole restore open --to '2027-01-31 14:03' --database shop")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { member, database, table, for: forSeconds } = options;
+      const body = { ...recoveryOf(options), member, database, table, forSeconds };
+      const begun = await client.post("/v1/restore/copies", { body, deadlineMs });
+      const awaited = { member: begun.member, operation: begun.id, isTemporary: true } as const;
+      const open = await untilRecovered(ports, client, awaited);
+      printResult(ports, options.output, open, () => renderRestores([open]));
+    });
+}
+
+function closeCommand(ports: CliPorts) {
+  return clientCommand("close")
+    .summary("stop and remove a temporary copy")
+    .description("Stops the copy that 'guacamole restore open' has made, and removes its files.")
+    .argument("<member>", "the member whose host runs the copy")
+    .addHelpText("after", "\nExample:\n  guacamole restore close m3")
+    .action(async (member, options) => {
+      const client = await openClient(ports, options);
+      const left = await client.delete("/v1/restore/copies/:member", { params: { member }, deadlineMs });
+      printResult(ports, options.output, left, () => `No temporary copy is left on ${member}.\n`);
+    });
+}

@@ -1,0 +1,101 @@
+/** Gives the WAL of one history to `pg_waldump`, segment by segment: from the archive, or else from the member's `pg_wal`. */
+import { renameSync, rmSync, statSync } from "node:fs";
+import { copyFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import { formatLsn, type Lsn, parseLsn } from "../../base/lsn.ts";
+import { unlessMissing } from "../../disk/missing.ts";
+import { runProgram } from "../../outside/program.ts";
+import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import { recordBefore } from "../wal/replay-end.ts";
+import { requireKnownFormat } from "../wal/wal-format.ts";
+import { segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { type ArchiveFetch, fetchFromArchive } from "./fetch-from-archive.ts";
+import { MANAGERS } from "./read-commits.ts";
+import { withAbsolutePath } from "./recover-backup.ts";
+
+export interface DumpedWal
+  extends Required<Pick<ArchiveFetch, "dataDirectory" | "restoreCommand" | "signal">> {
+  readonly binDirectory: string;
+  /** The files are fetched into it. It has two at a time, unless one record is longer. */
+  readonly directory: string;
+  readonly history: History;
+  readonly form: WalForm;
+  /** The WAL ends here. */
+  readonly endLsn: number;
+}
+
+/** `pg_waldump` reads one timeline, and does not compare a file's name with its pages. So all files get this one. */
+const ONE = { timeline: 1 as TimelineId, ancestors: [] };
+
+/** @returns the path of the whole segment, until the next call. Null: neither place has it. @throws {UnknownWalFormat} */
+export async function bringSegment(source: DumpedWal, wal: string): Promise<string | null> {
+  const { dataDirectory, directory, form, signal } = source;
+  const [file, restoreCommand] = [
+    join(directory, "fetched"),
+    withAbsolutePath(source.restoreCommand, directory),
+  ];
+  const isWhole = () => statSync(file, { throwIfNoEntry: false })?.size === form.segmentBytes;
+  rmSync(file, { force: true });
+  const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path: "fetched", signal });
+  signal.throwIfAborted();
+  if (!isFetched || !isWhole()) {
+    rmSync(file, { force: true });
+    await unlessMissing(copyFile(join(dataDirectory, "pg_wal", wal), file));
+  }
+  requireKnownFormat(file);
+  return isWhole() ? file : null;
+}
+
+/** Gives each record's line to `onLine` once. After each segment it yields that segment, and why some of it was not read. */
+export async function* dumpSegments(wal: DumpedWal, firstAt: number, onLine: (line: string) => void) {
+  const { binDirectory, directory, history, form, endLsn, signal } = wal;
+  const size = form.segmentBytes;
+  const fileAt = (lsn: number) => join(directory, segmentName(ONE.timeline, lsn as Lsn, size));
+  let [from, keptAt, lastLine, isNew] = [firstAt, firstAt, "", true];
+  // Each run repeats a few records of the one before.
+  const onOutputLine = (line: string): void => {
+    isNew ||= positionOf(line) > positionOf(lastLine);
+    if (!isNew || !line.startsWith("rmgr: ")) return;
+    lastLine = line;
+    onLine(line);
+  };
+  for (let at = firstAt; at < endLsn; at += size) {
+    // The file of a timeline's first segment has its parent's records up to the switch.
+    const { timeline } = history.ancestors.find((each) => each.endLsn >= at + size) ?? history;
+    const name = segmentName(timeline, at as Lsn, size);
+    const file = await bringSegment(wal, name);
+    let problem: string | null = "neither restore_command nor pg_wal has the file";
+    if (file !== null) {
+      renameSync(file, fileAt(at));
+      const range = [
+        `--start=${formatLsn(from as Lsn)}`,
+        `--end=${formatLsn(Math.min(endLsn, at + size) as Lsn)}`,
+      ];
+      const only = MANAGERS.map((each) => `--rmgr=${each}`);
+      const command = [join(binDirectory, "pg_waldump"), ...only, ...range, fileAt(from), fileAt(at)];
+      isNew = false;
+      const done = await runProgram({
+        command,
+        signal,
+        onOutputLine,
+        environment: { TZ: "UTC" },
+        isBackground: true,
+      });
+      if (!done.ok && done.error.exitCode === undefined) throw new Error(done.error.message);
+      problem = done.ok ? null : done.error.stderr.trim();
+    }
+    // The last record may go on in the next segment, so the next run begins before it.
+    await using pages = new RecoveryPages(directory, ONE, form);
+    const next = (await recordBefore(pages, at + size)) ?? at + size;
+    // If a record fills this whole segment, pg_waldump finds none, and the next run tries again.
+    yield { at, name, problem: next === from ? null : problem };
+    for (from = next; keptAt + size <= from; keptAt += size) rmSync(fileAt(keptAt), { force: true });
+  }
+}
+
+/** 0: the line is no record. */
+function positionOf(line: string): number {
+  const lsn = parseLsn(/ lsn: (\S+),/.exec(line)?.[1] ?? "");
+  return lsn.ok ? lsn.value : 0;
+}

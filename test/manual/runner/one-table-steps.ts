@@ -1,0 +1,119 @@
+/** "Restore one table or database" in docs/guide/backups.md, for either backup tool. */
+import { expect } from "bun:test";
+import { defined } from "../../../src/base/assert.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
+import { page } from "./backup-steps.ts";
+import { ExampleTable, makeM1Primary, PASSWORD } from "./example-data.ts";
+import type { describeManual, ManualHosts } from "./manual-hosts.ts";
+import { succeed } from "./page.ts";
+
+const ROWS = 5_000;
+const TABLES = ["customers", "items", "invoices"];
+/** The command in the page's second step. */
+const EXAMPLE = "guacamole restore open --to-lsn 0/05046E10 --database orders --table 16412";
+
+const write = async (story: ManualHosts, text: string) =>
+  story.sql(await story.primary(), `SET ROLE app; ${text}`, "orders");
+
+/** @returns the commands that open a copy, the oldest first. */
+async function find(
+  host: DebianHost,
+): Promise<{ readonly output: string; readonly commands: readonly string[] }> {
+  const output = await page.run("find", host);
+  return { output, commands: output.match(/guacamole restore open .*/g) ?? [] };
+}
+
+/** @returns the host of the copy, and the line that brings the data back. */
+async function open(story: ManualHosts, host: DebianHost, command: string | undefined) {
+  const output = await page.run("open", host, {
+    fill: { [EXAMPLE]: defined(command, "the mistake was found") },
+  });
+  const [, member = ""] = /guacamole restore close (\w+)/.exec(output) ?? [];
+  return { home: story.host(member), pipe: defined(/^ {2}(.* \| .*)$/m.exec(output)?.[1], output) };
+}
+
+async function expectNoCopy(host: DebianHost): Promise<void> {
+  expect(await host.succeed("ls", "/var/lib/postgresql/15")).not.toContain("guacamole-copy");
+  expect(await host.succeed("ps", "-eo", "args")).not.toContain("guacamole-copy");
+}
+
+/** Declares the parts of the story. @param setUp turns archiving on, and takes a backup. */
+export function tellOneTable(
+  part: Parameters<Parameters<typeof describeManual>[2]>[0],
+  setUp: (story: ManualHosts) => Promise<void>,
+): void {
+  part("under a load, three mistakes are made, with a failover in between", async (story) => {
+    await story.startCluster({ form: ["--require-tls"] });
+    await new ExampleTable(story, "orders", "unused").create();
+    await setUp(story);
+    await makeM1Primary(story);
+    await story.startLedger();
+    for (const name of TABLES) {
+      await write(story, `CREATE TABLE ${name} (id serial PRIMARY KEY, value int)`);
+      await write(story, `INSERT INTO ${name} (value) SELECT generate_series(1, ${ROWS})`);
+    }
+    await write(story, "DELETE FROM customers");
+    await story.untilWritesGoOn();
+    await story.host("m1").cutPower();
+    await story.seen(
+      "another member takes writes",
+      ({ isWritable, reign }) => isWritable && reign?.primary !== "m1",
+    );
+    await write(story, "TRUNCATE items");
+    await story.untilWritesGoOn();
+    await write(story, "DROP TABLE invoices");
+    for (const name of ["customers", "items"]) await write(story, `INSERT INTO ${name} (value) VALUES (0)`);
+    await story.host("m1").boot();
+    await story.untilWhole();
+  });
+
+  part("each is found without its time, and undone in four commands, while writes go on", async (story) => {
+    const [m2, before] = [story.host("m2"), await story.now()];
+    const { output, commands } = await find(m2);
+    page.compare("found", output.slice(output.indexOf("COMMITTED")), [/--to-lsn \S+/g, /--table \S+/g]);
+    expect(commands).toHaveLength(TABLES.length);
+    for (const command of commands) {
+      const { home, pipe } = await open(story, m2, command);
+      expect(home.name).not.toBe(before.reign?.primary ?? "");
+      await story.untilWritesGoOn();
+      // In /root, pg_dump 15 prints a warning, which may hide the question for the password.
+      await succeed(home, `cd / && ${pipe}`, { answers: { "Password for user app:": PASSWORD } });
+      expect(await page.inline("guacamole restore status", m2)).toContain(pipe);
+      await page.run("close", m2, { fill: { m3: home.name } });
+      await expectNoCopy(home);
+    }
+    // The rows that came after the mistakes have stayed, and the sequences go on after them.
+    for (const name of TABLES) await write(story, `INSERT INTO ${name} (value) VALUES (0)`);
+    const counts = TABLES.map((name) => `(SELECT count(*) || ':' || sum(value) FROM ${name})`);
+    const sum = (ROWS * (ROWS + 1)) / 2;
+    expect(await story.sql(await story.primary(), `SELECT ${counts.join()}`, "orders")).toBe(
+      `${ROWS + 2}:${sum}|${ROWS + 2}:${sum}|${ROWS + 1}:${sum}`,
+    );
+    await story.untilWritesGoOn();
+    await story.expectNothingLost();
+    expect((await story.now()).reign?.epoch).toBe(defined(before.reign, "reign").epoch);
+    const audit = await m2.succeed("guacamole", "audit", "--output", "jsonl");
+    for (const route of ["POST /v1/restore/searches", "POST /v1/restore/copies", "DELETE /v1/restore/copies"])
+      expect(audit).toContain(route);
+  });
+
+  part("a copy outlasts the promotion of its host, and a power cut leaves only its report", async (story) => {
+    const { home } = await open(story, story.host("m2"), (await find(story.host("m2"))).commands[0]);
+    const phases = async () => JSON.parse(await home.succeed("guacamole", "restore", "status", "-o", "json"));
+    await home.succeed("guacamole", "switchover", home.name);
+    expect(await phases()).toMatchObject([{ member: home.name, phase: "open", isTemporary: true }]);
+    expect((await story.now()).runningOperations).toHaveLength(1);
+    await home.cutPower();
+    await home.boot();
+    await story.untilWhole();
+    await story.seen(
+      "the copy's operation has ended",
+      ({ runningOperations }) => runningOperations.length === 0,
+    );
+    expect(await phases()).toMatchObject([{ member: home.name, phase: "failed" }]);
+    await expectNoCopy(home);
+    await page.run("close", home, { fill: { m3: home.name } });
+    expect(await phases()).toEqual([]);
+    await story.expectNothingLost();
+  });
+}

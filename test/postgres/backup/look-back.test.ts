@@ -1,0 +1,258 @@
+/** A search finds mistakes in the WAL of a real server, and a temporary copy has the data from just before them, and does no harm. */
+import { beforeAll, describe, expect, test } from "bun:test";
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
+import type { CopyRequest, FoundChange, LookBackReport } from "../../../src/cluster/backup/look-back.ts";
+import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { until } from "../../support/until.ts";
+
+/** Its values lie in a TOAST table, in several pieces each. */
+const LONG = "(SELECT string_agg(md5(n || '-' || i), '') FROM generate_series(1, 200) AS i)";
+const table = (name: string, rows = 300) =>
+  `CREATE TABLE ${name} (id serial PRIMARY KEY, note text); INSERT INTO ${name} (note) SELECT 'x' FROM generate_series(1, ${rows})`;
+
+const summaryOf = ({ kind, isUncertain, tables, rows }: FoundChange) =>
+  [`${kind}${isUncertain ? "?" : ""}`, ...tables, rows ?? []].flat().join(" ");
+
+describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (installation) => {
+  const m1 = new RehearsedServer(installation, "pg_basebackup");
+  const now = () => Math.ceil(Number(m1.sql("SELECT extract(epoch FROM clock_timestamp()) * 1000")));
+  const leftOver = () => readdirSync(m1.place(".")).filter((name) => /\.guacamole-/.test(name));
+  let base: Awaited<ReturnType<RehearsedServer["request"]>>;
+
+  beforeAll(async () => {
+    base = await m1.request();
+  });
+
+  function untilReport(...phases: readonly string[]): Promise<LookBackReport> {
+    return until(`the phase is ${phases.join(" or ")}`, async () => {
+      const answer = await m1.server.respond({ kind: "describe-look-back" });
+      const report = answer.ok && "report" in answer ? answer.report : null;
+      return report !== null && [...phases, "failed"].includes(report.phase) ? report : null;
+    });
+  }
+
+  async function search(sinceMs: number, untilMs = Number.MAX_SAFE_INTEGER) {
+    const { restoreCommand, backup } = base;
+    const history = defined(base.history, "the request has a history");
+    const search = { restoreCommand, history, oldestWal: backup.startWal, sinceMs, untilMs, minRows: 100 };
+    await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), search });
+    const { found, message } = await untilReport("succeeded");
+    expect(leftOver()).toEqual([]);
+    return defined(found, message);
+  }
+
+  /** What a search finds of these statements, each of which is a transaction. */
+  async function changesBy(...statements: readonly string[]): Promise<readonly FoundChange[]> {
+    const sinceMs = now();
+    m1.sql(...statements);
+    const { changes, notes } = await search(sinceMs);
+    expect(notes).toEqual([]);
+    return changes;
+  }
+
+  async function begin(
+    change: FoundChange | undefined,
+    more: Partial<CopyRequest> = {},
+  ): Promise<LookBackReport> {
+    const { toLsn, database, relations } = defined(change, "the change was found");
+    const { source, restoreCommand, backup } = base;
+    const copy = {
+      ...{ target: { kind: "lsn", value: toLsn } as const, source, restoreCommand },
+      ...{
+        history: defined(base.history, "the request has a history"),
+        bytes: backup.bytes,
+        forMs: WAIT_MS_MAX,
+      },
+      ...{ database, table: relations.join() || null, addresses: [] },
+    };
+    await m1.server.ask({
+      kind: "begin-look-back",
+      operationId: crypto.randomUUID(),
+      copy: { ...copy, ...more },
+    });
+    return untilReport("open", "succeeded");
+  }
+
+  async function open(
+    change: FoundChange | undefined,
+    more: Partial<CopyRequest> = {},
+  ): Promise<readonly string[]> {
+    const { instructions, message } = await begin(change, more);
+    return defined(instructions, message);
+  }
+
+  const socket = () => join(m1.server.paths.stateDirectory, "copy", ".s.PGSQL.5432");
+
+  function inCopy(query: string, login = "user=postgres dbname=postgres"): string {
+    const place = `host=${dirname(socket())} port=5432 ${login}`;
+    const { stdout, stderr } = Bun.spawnSync([
+      join(installation.binDirectory, "psql"),
+      "-XAtwc",
+      query,
+      place,
+    ]);
+    return `${stdout}${stderr}`.trim();
+  }
+
+  async function close(): Promise<void> {
+    expect(await m1.server.respond({ kind: "close-look-back" })).toMatchObject({
+      report: { phase: "succeeded" },
+    });
+    expect(leftOver()).toEqual([]);
+  }
+
+  /** Opens the copy, runs the pipes that it prints as PostgreSQL's system user, and closes it. */
+  async function bringBack(change: FoundChange | undefined): Promise<void> {
+    const pipes = (await open(change)).filter((line) => line.includes(" | "));
+    expect(pipes).not.toEqual([]);
+    for (const pipe of pipes)
+      m1.server.runAsOwner(["bash", "-c", `set -o pipefail; sudo() { shift 2; "$@"; }; ${pipe}`]);
+    await close();
+  }
+
+  test("only rows that a commit has deleted or updated count, with subtransactions and partitions", async () => {
+    m1.sql(
+      ...["kept", "saved", "changed"].map((name) => table(name)),
+      `CREATE TABLE wide AS SELECT n, ${LONG} AS note FROM generate_series(1, 60) AS n`,
+      "CREATE TABLE parted (id int) PARTITION BY LIST ((id % 2))",
+      "CREATE TABLE even PARTITION OF parted FOR VALUES IN (0); CREATE TABLE odd PARTITION OF parted FOR VALUES IN (1)",
+      "INSERT INTO parted SELECT generate_series(1, 120)",
+    );
+    const changes = await changesBy(
+      "BEGIN; DELETE FROM kept; ROLLBACK",
+      "BEGIN; DELETE FROM kept; PREPARE TRANSACTION 'undone'",
+      "ROLLBACK PREPARED 'undone'",
+      "DELETE FROM wide",
+      "BEGIN; SAVEPOINT a; DELETE FROM kept; ROLLBACK TO a; DELETE FROM saved WHERE id <= 70; SAVEPOINT b; DELETE FROM saved; COMMIT",
+      "UPDATE changed SET note = 'y'",
+      "UPDATE parted SET id = id + 1",
+      "DELETE FROM parted",
+    );
+    expect(changes.map(summaryOf)).toEqual([
+      "delete public.saved 300",
+      "update public.changed 300",
+      "update public.even public.odd 120",
+      "delete public.even public.odd 120",
+    ]);
+  });
+
+  test("maintenance is not listed, or is uncertain", async () => {
+    m1.sql(table("tidy"), table("altered"), "CREATE INDEX spare ON tidy (note)");
+    const changes = await changesBy(
+      "DROP INDEX spare",
+      "REINDEX TABLE tidy",
+      "CREATE TEMPORARY TABLE brief AS SELECT generate_series(1, 500); DELETE FROM brief; TRUNCATE brief; DROP TABLE brief",
+      "VACUUM FULL tidy",
+      "CLUSTER tidy USING tidy_pkey",
+      "ALTER TABLE tidy SET TABLESPACE fast",
+      "ALTER TABLE altered ALTER id TYPE bigint",
+    );
+    expect(changes.map(summaryOf)).toEqual([
+      "rewrite? public.tidy",
+      "rewrite? public.tidy",
+      "drop?",
+      "rewrite? public.altered",
+    ]);
+  });
+
+  test("the printed commands undo a TRUNCATE and a DROP whose WAL is not archived, and keep later rows", async () => {
+    const odd = `"Gone, it's $(x) *"`;
+    m1.sql(table("emptied"), table(odd));
+    const changes = await changesBy(
+      "BEGIN; ALTER TABLE kept ADD more int; TRUNCATE emptied; PREPARE TRANSACTION 'late'",
+      "COMMIT PREPARED 'late'",
+      `INSERT INTO ${odd} (note) VALUES ('last')`,
+      `DROP TABLE ${odd}`,
+      "INSERT INTO emptied (note) VALUES ('later')",
+    );
+    expect(changes.map(summaryOf)).toEqual(["truncate public.emptied", "drop"]);
+    for (const each of changes) await bringBack(each);
+    m1.sql("INSERT INTO emptied (note) VALUES ('the sequence goes on')");
+    expect(m1.sql(`SELECT (SELECT count(*) FROM emptied), (SELECT count(*) FROM ${odd})`)).toBe("302|301");
+  });
+
+  test("they undo a DELETE of some rows, and a DROP DATABASE", async () => {
+    m1.sql(table("thinned"), 'CREATE DATABASE "a=b c"');
+    const changes = await changesBy("DELETE FROM thinned WHERE id > 100", 'DROP DATABASE "a=b c"');
+    expect(changes.map(summaryOf)).toEqual(["delete public.thinned 200", "drop-database"]);
+    for (const each of changes) await bringBack(each);
+    expect(m1.sql("SELECT count(*) FROM thinned")).toBe("300");
+    expect(m1.sql("SELECT datconnlimit FROM pg_database WHERE datname = 'a=b c'")).toBe("-1");
+  });
+
+  let change: FoundChange | undefined;
+
+  test("a copy archives nothing, runs no worker, lets no old login in, and cannot be adopted", async () => {
+    m1.sql(
+      table("last"),
+      "CREATE ROLE app LOGIN PASSWORD 'old'",
+      "CREATE SUBSCRIPTION feed CONNECTION 'host=/nowhere' PUBLICATION all_rows WITH (connect = false)",
+      "UPDATE pg_subscription SET subenabled = true",
+    );
+    [change] = await changesBy("DELETE FROM last");
+    m1.sql("UPDATE pg_subscription SET subenabled = false");
+    await m1.archive("SELECT");
+    const stored = m1.stored();
+    // A mistyped name does not cost the copy.
+    expect((await open(change, { table: "lats" })).at(-1)).toContain("lats");
+    const settings = ["archive_mode", "listen_addresses", "max_worker_processes", "primary_conninfo"];
+    expect(inCopy(`SELECT ${settings.map((name) => `current_setting('${name}')`).join()}`)).toBe("off||0|");
+    expect(inCopy("SELECT subenabled FROM pg_subscription")).toBe("f");
+    expect(inCopy("SELECT 1", "user=app password=old dbname=postgres")).toContain("pg_hba.conf");
+    expect(inCopy("DELETE FROM last")).toContain("read-only");
+    expect(inCopy("SELECT pg_switch_wal() IS NOT NULL")).toBe("t");
+    for (const path of [dirname(socket()), socket()]) expect(statSync(path).mode & 0o077).toBe(0);
+    expect(await m1.server.restore({ kind: "describe-restore" })).toBeNull();
+    expect(m1.sql("SELECT count(*) FROM last")).toBe("0");
+    await close();
+    expect(m1.stored()).toEqual(stored);
+    expect(readdirSync(m1.place("fast"))).toHaveLength(1);
+  });
+
+  test("a copy is removed at its time limit, is refused without room, and does not outlast a killed supervisor", async () => {
+    await begin(change, { forMs: 1 });
+    expect((await untilReport("succeeded")).phase).toBe("succeeded");
+    expect(await begin(change, { bytes: 2 ** 50 })).toMatchObject({ phase: "failed" });
+    expect(leftOver()).toEqual([]);
+    await open(change);
+    const [pid] = readFileSync(`${socket()}.lock`, "utf8").split("\n");
+    await m1.server.endSupervisor("SIGKILL");
+    await m1.server.supervise();
+    expect(await untilReport()).not.toHaveProperty("instructions");
+    expect([leftOver(), existsSync(`/proc/${pid}/cwd`)]).toEqual([[], false]);
+    expect(m1.sql("SELECT 1")).toBe("1");
+    await close();
+  });
+
+  test("records that span segments count once, and WAL that is missing or damaged is named", async () => {
+    m1.sql(table("big", 150_000), table("small"));
+    const sinceMs = now();
+    const lost = await m1.archive("SELECT pg_logical_emit_message(true, 'lost', '')");
+    const damaged = await m1.archive("SELECT pg_logical_emit_message(true, 'damaged', repeat('x', 50000))");
+    m1.sql(
+      "BEGIN; UPDATE big SET note = repeat('y', 100); SELECT pg_logical_emit_message(true, 'long', repeat('x', 36000000)); DELETE FROM small; COMMIT",
+    );
+    await m1.archive("SELECT");
+    const expected = ["delete public.small 300", "update public.big 150000"];
+    const whole = await search(sinceMs);
+    expect([whole.changes.map(summaryOf), whole.notes]).toEqual([expected, []]);
+
+    expect((await search(sinceMs, sinceMs + 1)).changes).toEqual([]);
+
+    flipBit(join(m1.place("archive"), damaged), 20_000);
+    const broken = await search(sinceMs);
+    expect([broken.changes.map(summaryOf), broken.notes]).toEqual([
+      expected,
+      [expect.stringContaining(damaged)],
+    ]);
+
+    renameSync(join(m1.place("archive"), lost), m1.place(lost));
+    rmSync(join(m1.server.paths.dataDirectory, "pg_wal", lost), { force: true });
+    const { changes, notes } = await search(sinceMs);
+    expect([changes.map(summaryOf), notes.join()]).toEqual([expected, expect.stringContaining(lost)]);
+  });
+});
