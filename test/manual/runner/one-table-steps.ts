@@ -65,6 +65,8 @@ export function tellOneTable(
     for (const name of ["customers", "items"]) await write(story, `INSERT INTO ${name} (value) VALUES (0)`);
     await story.host("m1").boot();
     await story.untilWhole();
+    // The newest backup is too late for each of the targets.
+    await story.host("m2").succeed("guacamole", "backup", "create");
   });
 
   part("each is found without its time, and undone in four commands, while writes go on", async (story) => {
@@ -97,6 +99,20 @@ export function tellOneTable(
       expect(audit).toContain(route);
   });
 
+  part("a dropped database is loaded by the superuser on the primary's host", async (story) => {
+    const [m2, primary] = [story.host("m2"), await story.primary()];
+    await story.sql(primary, "CREATE DATABASE shop");
+    await story.sql(primary, "CREATE TABLE items AS SELECT generate_series(1, 100)", "shop");
+    await story.sql(primary, "DROP DATABASE shop");
+    const { home, pipe } = await open(story, m2, (await find(m2)).commands.at(-1));
+    // These hosts have no ssh, so its command and its input travel through the shared directory.
+    const ssh = 'ssh() { printf %s "$2" >"/backup/$1.sh"; cat >/backup/input; }';
+    await succeed(home, `(${ssh}; cd / && ${pipe})`);
+    await succeed(primary, `cd / && sh /backup/${primary.address}.sh </backup/input`);
+    expect(await story.sql(primary, "SELECT count(*) FROM items", "shop")).toBe("100");
+    await page.run("close", m2, { fill: { m3: home.name } });
+  });
+
   part("a copy outlasts the promotion of its host, and a power cut leaves only its report", async (story) => {
     const { home } = await open(story, story.host("m2"), (await find(story.host("m2"))).commands[0]);
     const phases = async () => JSON.parse(await home.succeed("guacamole", "restore", "status", "-o", "json"));
@@ -115,5 +131,16 @@ export function tellOneTable(
     await page.run("close", home, { fill: { m3: home.name } });
     expect(await phases()).toEqual([]);
     await story.expectNothingLost();
+  });
+
+  part("a member that is removed keeps no copy", async (story) => {
+    const primary = await story.primary();
+    const { home } = await open(story, primary, (await find(primary)).commands[0]);
+    await primary.succeed("guacamole", "member", "remove", home.name, "--yes");
+    await story.until(
+      "the copy is gone",
+      async () => !(await home.succeed("ls", "/var/lib/postgresql/15")).includes("guacamole-copy"),
+    );
+    await expectNoCopy(home);
   });
 }
