@@ -6,11 +6,20 @@ import { type AskedServer, databasesOf, rowsOf, runIn } from "./ask-catalog.ts";
 import { END_PREPARED } from "./check-copy.ts";
 import { shellCommand } from "./pgbackrest.ts";
 
-/** `name` and `sequences` are qualified, and quoted as in SQL. */
-type Table = { readonly name: string; readonly owner: string; readonly sequences: readonly string[] };
+/** `name` and `sequences` are qualified, and quoted as in SQL. Each of `advances` moves a sequence forward to its value in the copy. */
+type Table = Record<"oid" | "name" | "owner", string> & Record<"sequences" | "advances", string[]>;
 
-/** A row whose key the table has already is skipped, so rows that were written since stay as they are. */
-const MISSING_ROWS = ["--data-only", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
+/** What has become of a table in the cluster, and the sentence above its command. A command that may do harm is printed as a comment. */
+const HEADINGS = {
+  dropped: "To bring the dropped table back:",
+  keyed: "To insert the old rows, except those whose unique key exists (so no UPDATE is undone):",
+  triggered: "INSERT triggers would fire, and may change rows. If that is right, run without #:",
+  keyless: "Without a unique key, remaining rows would come twice. If ALL old rows are gone, run without #:",
+  renamed: "The table was renamed since. Give it its old name again, and then run without #:",
+};
+
+/** A row whose key the table has already is skipped, so later rows stay as they are. Columns are named, because they may have changed. */
+const MISSING_ROWS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
 const QUIET = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
 
 /** A mistyped name must not cost the recovery, so a failure here is only one of the lines. @param live the member's own server. */
@@ -40,7 +49,7 @@ async function loadsOf(
   ))
     await runIn(copy, each.database, END_PREPARED);
   if (database === undefined) throw new Error("the copy has no such database");
-  const dump = (...options: readonly string[]) => `  ${commandOn(copy, "pg_dump", database, ...options)}`;
+  const dump = (...options: readonly string[]) => commandOn(copy, "pg_dump", database, ...options);
   // The superuser gets in only on the primary's own host.
   const isPrimary = (await rowsOf(live, "SELECT WHERE NOT pg_is_in_recovery()")).length > 0;
   const host = addresses[0]?.replace(/^\[|\]?:\d+$/g, "") ?? "";
@@ -48,32 +57,45 @@ async function loadsOf(
   if (![...(await databasesOf(live)).values()].includes(database))
     return [
       "To bring the database back:",
-      `${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET))}`,
+      `  ${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET))}`,
     ];
-  if (table === null) return ["To dump a table:", dump("-t", "TABLE")];
+  if (table === null) return ["To dump a table:", `  ${dump("-t", "TABLE")}`];
   const tables = await rowsOf<Table>(copy, tablesQuery(table), database);
   if (tables.length === 0) throw new Error(`the copy has no table ${table} in that database`);
   const [owner = "", ...otherOwners] = new Set(tables.map((each) => each.owner));
   const login = `SELECT FROM pg_authid WHERE rolname = ${literal(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
   const uri = `postgresql://${encodeURIComponent(owner)}@${addresses}/${encodeURIComponent(database)}?target_session_attrs=read-write`;
-  const load =
-    otherOwners.length === 0 && (await rowsOf(live, login)).length > 0
-      ? shellCommand([`${live.binDirectory}/psql`, ...QUIET, "-1", uri])
-      : onPrimary(commandOn(live, "psql", database, ...QUIET, "-1"));
-  const standing = `SELECT name FROM unnest(ARRAY[${tables.map(({ name }) => literal(name))}]) AS name WHERE to_regclass(name) IS NOT NULL`;
-  const there = new Set((await rowsOf<Table>(live, standing, database)).map(({ name }) => name));
-  return [...Map.groupBy(tables, ({ name }) => there.has(name))].flatMap(([isThere, some]) => {
+  const isOwners = otherOwners.length === 0 && (await rowsOf(live, login)).length > 0;
+  const fates = await rowsOf<{ fate: keyof typeof HEADINGS }>(live, fatesQuery(tables), database);
+  return [...Map.groupBy(tables, (_, at) => fates[at]?.fate ?? "dropped")].flatMap(([fate, some]) => {
     // A dump of rows would also set the table's sequences back, and later inserts would fail.
     const kept = some.flatMap(({ sequences }) => sequences.map((name) => `--exclude-table-data=${name}`));
-    const options = [
-      ...some.flatMap(({ name }) => ["-t", name]),
-      ...(isThere ? [...MISSING_ROWS, ...kept] : []),
-    ];
-    const what = isThere
-      ? "To insert the old rows, except those whose unique key exists (so no UPDATE is undone, and without a key remaining rows come twice):"
-      : "To bring the dropped table back:";
-    return [what, `${dump(...options)} | ${load}`];
+    const names = some.flatMap(({ name }) => ["-t", name]);
+    const rows = dump(...names, ...(fate === "dropped" ? [] : ["-a", ...MISSING_ROWS, ...new Set(kept)]));
+    const advances = new Set(fate === "dropped" ? [] : some.flatMap((each) => each.advances));
+    // With --single-transaction, psql would also commit a dump that breaks off.
+    const options = [...QUIET, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
+    const load = isOwners
+      ? shellCommand([`${live.binDirectory}/psql`, ...options, uri])
+      : onPrimary(commandOn(live, "psql", database, ...options));
+    const mark = fate === "dropped" || fate === "keyed" ? "" : "# ";
+    return [HEADINGS[fate], `  ${mark}(${rows} && echo 'COMMIT;') | ${load}`];
   });
+}
+
+/**
+ * One row for each table, in their order. A key that may be null, or covers only some rows, does not keep a row from coming twice. In a
+ * trigger's type, 4 stands for INSERT.
+ */
+function fatesQuery(tables: readonly Table[]): string {
+  return `
+    SELECT CASE WHEN EXISTS (SELECT FROM pg_class WHERE oid = id AND oid::regclass::text <> name) THEN 'renamed'
+      WHEN to_regclass(name) IS NULL THEN 'dropped'
+      WHEN NOT EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass(name) AND indisunique AND indisvalid AND indpred IS NULL
+        AND indkey[0:indnkeyatts - 1] <@ ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull)) THEN 'keyless'
+      WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass(name) AND NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype & 4 > 0)
+      THEN 'triggered' ELSE 'keyed' END AS fate
+    FROM (VALUES ${tables.map(({ oid, name }, at) => `(${at}, ${oid}::oid, ${literal(name)})`)}) AS old (at, id, name) ORDER BY at`;
 }
 
 /** The tables with this name or these numbers, and their partitions. A search's numbers include indexes, which are left out here. */
@@ -82,11 +104,14 @@ function tablesQuery(named: string): string {
     WITH named AS (
       SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(named) ? named.split(",") : [named]).map(literal)}]) AS word
       WHERE word IN (oid::text, relfilenode::text) OR oid::regclass::text IN (word, 'public.' || word, 'public.' || quote_ident(word)))
-    SELECT oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ARRAY(
-      SELECT objid::regclass::text FROM pg_depend JOIN pg_sequence ON seqrelid = objid
-      WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid = pg_class.oid) AS sequences
-    FROM pg_class WHERE relkind IN ('r', 'p', 'm') AND relpersistence <> 't'
-      AND oid IN (SELECT oid FROM named UNION SELECT relid FROM named, pg_partition_tree(named.oid)) ORDER BY 1`;
+    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, owned.* FROM pg_class, LATERAL (
+      SELECT coalesce(array_agg(objid::regclass::text), '{}') AS sequences, coalesce(array_agg(format(
+        'SELECT pg_catalog.setval(s, %s) FROM to_regclass(%L) s WHERE coalesce(pg_sequence_last_value(s), 0) < %1$s', reached, objid::regclass))
+        FILTER (WHERE reached > 0 AND seqincrement > 0 AND NOT seqcycle), '{}') AS advances
+      FROM pg_depend JOIN pg_sequence ON seqrelid = objid, pg_sequence_last_value(seqrelid) AS reached
+      WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid IN (pg_class.oid, pg_partition_root(pg_class.oid))) AS owned
+    WHERE relkind IN ('r', 'p', 'm') AND relpersistence <> 't'
+      AND oid IN (SELECT oid FROM named UNION SELECT relid FROM named, pg_partition_tree(named.oid)) ORDER BY name`;
 }
 
 /** One of PostgreSQL's programs as the superuser, for the shell of somebody who may use `sudo`. */
@@ -99,12 +124,6 @@ function commandOn(
   // libpq takes a name with an equals sign for a connection string.
   const name = /^\w+$/.test(database) ? database : `dbname=${quoteConninfoValue(database)}`;
   const place = ["-h", `${socket?.directory}`, "-p", `${socket?.port}`, "-U", "postgres", "-d", name];
-  return shellCommand([
-    "sudo",
-    "-u",
-    process.env["USER"] ?? "postgres",
-    `${binDirectory}/${program}`,
-    ...place,
-    ...more,
-  ]);
+  const sudo = ["sudo", "-u", process.env["USER"] ?? "postgres"];
+  return shellCommand([...sudo, `${binDirectory}/${program}`, ...place, ...more]);
 }

@@ -70,6 +70,8 @@ export async function searchWal(run: RehearsalRun, live: AskedServer, request: S
     notes.add(
       `Nothing before ${timeOf(seen.first.atMs)} was read. A search goes back no further than the oldest backup.`,
     );
+  if (seen.lastMs <= untilMs && (await rowsOf(live, "SELECT WHERE pg_is_in_recovery()")).length > 0)
+    notes.add("This standby may lag, and only the WAL that it has replayed was read. Leave --member out.");
   if (reader.isOverflowed)
     notes.add("Too many subtransactions were open at once to count them all, so changes may be missing.");
   const message =

@@ -1,6 +1,6 @@
 /** A search finds mistakes in the WAL of a real server, and a temporary copy has the data from just before them, and does no harm. */
 import { beforeAll, describe, expect, test } from "bun:test";
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { CopyRequest, FoundChange, LookBackReport } from "../../../src/cluster/backup/look-back.ts";
@@ -105,12 +105,14 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect(leftOver()).toEqual([]);
   }
 
+  const runPipe = (pipe: string) =>
+    m1.server.runAsOwner(["bash", "-c", `set -o pipefail; sudo() { shift 2; "$@"; }; ${pipe}`]);
+
   /** Opens the copy, runs the pipes that it prints as PostgreSQL's system user, and closes it. */
   async function bringBack(change: FoundChange | undefined): Promise<void> {
     const pipes = (await open(change)).filter((line) => line.includes(" | "));
     expect(pipes).not.toEqual([]);
-    for (const pipe of pipes)
-      m1.server.runAsOwner(["bash", "-c", `set -o pipefail; sudo() { shift 2; "$@"; }; ${pipe}`]);
+    for (const pipe of pipes) runPipe(pipe);
     await close();
   }
 
@@ -184,6 +186,43 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect(m1.sql("SELECT datconnlimit FROM pg_database WHERE datname = 'a=b c'")).toBe("-1");
   });
 
+  test("they double no row, fire no trigger, and put nothing into another column or table", async () => {
+    m1.sql(
+      ...["parent", "shifted", "moved", "watched"].map((name) => table(name)),
+      "CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE, code int UNIQUE); INSERT INTO child SELECT id FROM parent",
+      "ALTER TABLE shifted ADD more text DEFAULT 'y'",
+      "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.note = now(); RETURN NEW; END'",
+      "CREATE TRIGGER stamp BEFORE INSERT ON watched FOR EACH ROW EXECUTE FUNCTION stamp()",
+    );
+    const [found] = await changesBy(
+      "DELETE FROM parent WHERE id > 100; DELETE FROM shifted; DELETE FROM moved; DELETE FROM watched",
+      "ALTER TABLE moved RENAME TO aside; CREATE TABLE moved (id int PRIMARY KEY, note text)",
+      "ALTER TABLE shifted DROP note, ADD note text",
+    );
+    await bringBack(found);
+    const counts = ["parent", "child", "moved", "watched", "shifted WHERE note = 'x' AND more = 'y'"];
+    expect(m1.sql(`SELECT ${counts.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe(
+      "300|100|0|0|300",
+    );
+  });
+
+  test("they move a sequence that was restarted past the old rows", async () => {
+    m1.sql(table("restarted"));
+    await bringBack((await changesBy("TRUNCATE restarted RESTART IDENTITY"))[0]);
+    m1.sql("INSERT INTO restarted (note) VALUES ('later')");
+    expect(m1.sql("SELECT count(*) FROM restarted")).toBe("301");
+  });
+
+  test("they load nothing of a dump that breaks off", async () => {
+    m1.sql(table("halved"));
+    const pipe = defined((await open((await changesBy("DROP TABLE halved"))[0])).at(-1), "there is a pipe");
+    expect(() => runPipe(pipe.replace(" && ", " | sed '/^150\\t/Q1' && "))).toThrow();
+    expect(m1.sql("SELECT to_regclass('halved') IS NULL")).toBe("t");
+    runPipe(pipe);
+    expect(m1.sql("SELECT count(*) FROM halved")).toBe("300");
+    await close();
+  });
+
   let change: FoundChange | undefined;
 
   test("a copy archives nothing, runs no worker, lets no old login in, and cannot be adopted", async () => {
@@ -249,6 +288,10 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
       expected,
       [expect.stringContaining(damaged)],
     ]);
+
+    const blank = join(m1.place("archive"), lost);
+    writeFileSync(blank, Buffer.alloc(statSync(blank).size));
+    expect((await search(sinceMs)).notes.join()).toContain(lost);
 
     renameSync(join(m1.place("archive"), lost), m1.place(lost));
     rmSync(join(m1.server.paths.dataDirectory, "pg_wal", lost), { force: true });
