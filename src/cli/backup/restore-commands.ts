@@ -95,8 +95,7 @@ function beginCommand(ports: CliPorts) {
       const ready = await untilRecovered(ports, client, begun);
       printRecovered(ports, ready);
       if (adopts) await adopt(ports, client, ready.member);
-      const all = await client.get("/v1/restore");
-      printResult(ports, options.output, all, renderRestores);
+      printResult(ports, options.output, await restoresOf(client), renderRestores);
     });
 }
 
@@ -111,8 +110,7 @@ function adoptCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole restore adopt m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      const known = await client.get("/v1/restore");
-      const ready = known.find((each) => each.member === member && !each.isTemporary);
+      const ready = (await restoresOf(client)).find((each) => each.member === member);
       if (ready?.reached != null && ready.phase !== "failed") printRecovered(ports, ready);
       else
         printProgress(
@@ -124,9 +122,13 @@ function adoptCommand(ports: CliPorts) {
       const target = to === undefined ? `the data of ${member}` : describeTime(ports, options, to);
       await askFirst(ports, options, "", `This restores the cluster to ${withoutControls(target)}.\n${LOSS}`);
       await adopt(ports, client, member);
-      const all = await client.get("/v1/restore");
-      printResult(ports, options.output, all, renderRestores);
+      printResult(ports, options.output, await restoresOf(client), renderRestores);
     });
+}
+
+/** Somebody's temporary copy is no part of a restore's result, which scripts read. */
+async function restoresOf(client: Client): Promise<RestoreDocument[]> {
+  return (await client.get("/v1/restore")).filter((each) => !each.isTemporary);
 }
 
 async function adopt(ports: CliPorts, client: Client, member: string): Promise<void> {

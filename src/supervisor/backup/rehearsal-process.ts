@@ -87,7 +87,11 @@ function start(
       if (news.logged !== undefined) log[news.logged.level](news.logged.event, news.logged.fields);
     },
   })
-    .then((done) => (done.ok ? "it printed nothing" : done.error.message), messageOf)
+    .then((done) => {
+      if (done.ok) return "it printed nothing";
+      // Without errors to quote, the message would quote the news, parts of which only an admin may read.
+      return started !== null && done.error.stderr === "" ? "its process was killed" : done.error.message;
+    }, messageOf)
     .then((why) => {
       ending = told ?? { phase: "failed", message: `it ended without a result: ${why}` };
       wake();

@@ -47,7 +47,9 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
     if (kept?.directory === undefined) return;
     const { directory } = kept;
     const message = kept.phase === "failed" ? kept.message : INTERRUPTED.message;
-    this.#job.start(kept.operationId, () => this.#finish(kept, directory, { phase: "failed", message }));
+    // After a reboot, the disk of a temporary copy may not be mounted yet. So the record names it until `close` has removed it, too.
+    const ending = { phase: "failed", message, ...(kept.target !== undefined && { directory }) } as const;
+    this.#job.start(kept.operationId, () => this.#finish(kept, directory, ending));
   }
 
   get report(): Report | null {

@@ -7,7 +7,7 @@ import type { CopyRequest, FoundChange, LookBackReport } from "../../../src/clus
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
-import { until } from "../../support/until.ts";
+import { until, untilTrue } from "../../support/until.ts";
 
 /** Its values lie in a TOAST table, in several pieces each. */
 const LONG = "(SELECT string_agg(md5(n || '-' || i), '') FROM generate_series(1, 200) AS i)";
@@ -57,6 +57,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
   async function begin(
     change: FoundChange | undefined,
     more: Partial<CopyRequest> = {},
+    directory?: string,
   ): Promise<LookBackReport> {
     const { toLsn, database, relations } = defined(change, "the change was found");
     const { source, restoreCommand, backup } = base;
@@ -73,6 +74,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
       kind: "begin-look-back",
       operationId: crypto.randomUUID(),
       copy: { ...copy, ...more },
+      ...(directory && { place: { directory, member: "m1" } }),
     });
     return untilReport("open", "succeeded");
   }
@@ -265,6 +267,39 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect([leftOver(), existsSync(`/proc/${pid}/cwd`)]).toEqual([[], false]);
     expect(m1.sql("SELECT 1")).toBe("1");
     await close();
+  });
+
+  test("a copy whose disk was not mounted when the supervisor started is still removed by its closing", async () => {
+    const [directory, hidden] = [m1.place("spare"), m1.place("unmounted")];
+    m1.server.runAsOwner(["mkdir", directory]);
+    expect((await begin(change, {}, directory)).phase).toBe("open");
+    const [pid] = readFileSync(`${socket()}.lock`, "utf8").split("\n");
+    await m1.server.endSupervisor("SIGKILL");
+    await untilTrue("the copy has stopped", () => !existsSync(`/proc/${pid}/cwd`));
+    renameSync(directory, hidden);
+    await m1.server.supervise();
+    await untilReport();
+    renameSync(hidden, directory);
+    expect(readdirSync(directory)).toHaveLength(1);
+    await close();
+    expect(readdirSync(directory)).toEqual([]);
+  });
+
+  test("a failure's message has neither a command's output nor the names in the instructions", async () => {
+    const { stateDirectory } = m1.server.paths;
+    const source = { kind: "command", value: "echo key=hunter2 >&2; false %p" } as const;
+    const [{ message }, logFile] = [
+      await begin(change, { source }),
+      join(stateDirectory, "copy", "copy.log"),
+    ];
+    expect(message).toContain(logFile);
+    expect(message).not.toContain("hunter2");
+    expect(readFileSync(logFile, "utf8")).toContain("hunter2");
+
+    await open(change);
+    process.kill(JSON.parse(readFileSync(join(stateDirectory, "copy-program.json"), "utf8")).pid, "SIGKILL");
+    expect((await untilReport()).message).not.toContain("public.last");
+    expect(leftOver()).toEqual([]);
   });
 
   test("records that span segments count once, and WAL that is missing or damaged is named", async () => {

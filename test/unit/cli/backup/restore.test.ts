@@ -116,3 +116,16 @@ test("a target without a zone is shown with one", async () => {
   const { out } = await member.guacamole([...BEGIN, "2027-01-31 14:03", "--only-recover"]);
   expect(out).toContain("2027-01-31 14:03+00:00");
 });
+
+test("a script finds no temporary copy in the result of its restore", async () => {
+  member.fake.hosts["look-back"] = () =>
+    ok({ operationId: "copy", phase: "failed", message: "", target: "latest" });
+  const { out } = await member.guacamole([
+    ...BEGIN,
+    "2027-01-31 14:03",
+    "--only-recover",
+    "--output",
+    "json",
+  ]);
+  expect(new Set(JSON.parse(out).map(({ phase }: { phase: string }) => phase))).toEqual(new Set(["ready"]));
+});
