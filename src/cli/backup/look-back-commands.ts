@@ -77,8 +77,9 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
     ["committed", "change", "database", "rows", "tables"],
     rows,
   ).split("\n");
-  const listed = changes.flatMap(({ toLsn, database, relations }, at) => {
-    const table = relations.length === 0 ? "" : ` --table ${relations}`;
+  const listed = changes.flatMap(({ kind, toLsn, database, relations }, at) => {
+    // Inserting old rows undoes no UPDATE, and doubles each row whose key it has changed.
+    const table = relations.length === 0 || kind === "update" ? "" : ` --table ${relations}`;
     return [
       lines[at] ?? "",
       `  guacamole restore open --to-lsn ${toLsn} --database ${shellWord(database)}${table}`,

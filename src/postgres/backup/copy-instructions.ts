@@ -7,16 +7,22 @@ import { END_PREPARED } from "./check-copy.ts";
 import { shellCommand } from "./pgbackrest.ts";
 
 /** `name` and `sequences` are qualified, and quoted as in SQL. Each of `advances` moves a sequence forward to its value in the copy. */
-type Table = Record<"oid" | "name" | "owner", string> & Record<"sequences" | "advances", string[]>;
+type Table = Record<"oid" | "name" | "owner" | "shape", string> & Record<"sequences" | "advances", string[]>;
 
 /** What has become of a table in the cluster, and the sentence above its command. A command that may do harm is printed as a comment. */
 const HEADINGS = {
   dropped: "To bring the dropped table back:",
-  keyed: "To insert the old rows, except those whose unique key exists (so no UPDATE is undone):",
-  triggered: "INSERT triggers would fire, and may change rows. If that is right, run without #:",
-  keyless: "Without a unique key, remaining rows would come twice. If ALL old rows are gone, run without #:",
-  renamed: "The table was renamed since. Give it its old name again, and then run without #:",
+  keyed: "To insert the old rows whose unique key is missing (a row whose key was changed comes twice):",
+  triggered: "INSERT triggers or rules would fire, and may change rows. If that is right, run without #:",
+  keyless:
+    "With no unique key, remaining rows come twice. If ALL are gone, check triggers and run without #:",
+  renamed: "The table was renamed. Give it its old name, check its key and triggers, and run without #:",
+  altered: "The table was replaced or altered. If the rows fit its columns, key and triggers, run without #:",
 };
+
+/** Tells the table in `pg_class` from another one of its name, and from itself with other columns. */
+const SHAPE = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmod)::text FROM pg_attribute
+  WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text`;
 
 /** A row whose key the table has already is skipped, so later rows stay as they are. Columns are named, because they may have changed. */
 const MISSING_ROWS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
@@ -33,7 +39,11 @@ export async function instructionsFor(
   const loads = await loadsOf(copy, live, request, database).catch((error: Error) => [
     `Warning: ${error.message}.`,
   ]);
-  return ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loads];
+  const lines = ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loads];
+  // A line break in a name would end a comment, and the shell would run the rest of the name.
+  return lines.map((line) =>
+    /\p{Cc}/u.test(line) ? "  # No command: a name has a control character." : line,
+  );
 }
 
 async function loadsOf(
@@ -56,7 +66,7 @@ async function loadsOf(
   const onPrimary = (command: string) => (isPrimary ? command : shellCommand(["ssh", host, command]));
   if (![...(await databasesOf(live)).values()].includes(database))
     return [
-      "To bring the database back:",
+      "To bring the database back (if the load breaks off, the new database is incomplete):",
       `  ${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET))}`,
     ];
   if (table === null) return ["To dump a table:", `  ${dump("-t", "TABLE")}`];
@@ -85,28 +95,32 @@ async function loadsOf(
 
 /**
  * One row for each table, in their order. A key that may be null, or covers only some rows, does not keep a row from coming twice. In a
- * trigger's type, 4 stands for INSERT.
+ * trigger's type, 4 stands for INSERT, and in a rule's, 3.
  */
 function fatesQuery(tables: readonly Table[]): string {
   return `
     SELECT CASE WHEN EXISTS (SELECT FROM pg_class WHERE oid = id AND oid::regclass::text <> name) THEN 'renamed'
       WHEN to_regclass(name) IS NULL THEN 'dropped'
+      WHEN NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND ${SHAPE} = shape) THEN 'altered'
       WHEN NOT EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass(name) AND indisunique AND indisvalid AND indpred IS NULL
         AND indkey[0:indnkeyatts - 1] <@ ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull)) THEN 'keyless'
       WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass(name) AND NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype & 4 > 0)
-      THEN 'triggered' ELSE 'keyed' END AS fate
-    FROM (VALUES ${tables.map(({ oid, name }, at) => `(${at}, ${oid}::oid, ${literal(name)})`)}) AS old (at, id, name) ORDER BY at`;
+        OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = id AND ev_type = '3') THEN 'triggered' ELSE 'keyed' END AS fate
+    FROM (VALUES ${tables.map(({ oid, name, shape }, at) => `(${at}, ${oid}::oid, ${literal(name)}, ${literal(shape)})`)}) AS old (at, id, name, shape) ORDER BY at`;
 }
 
-/** The tables with this name or these numbers, and their partitions. A search's numbers include indexes, which are left out here. */
+/**
+ * The tables with this name or these numbers, and their partitions. A search's numbers include indexes, which are left out here. Only `nextval`
+ * tells where a sequence stands that was set and not used since.
+ */
 function tablesQuery(named: string): string {
   return `
     WITH named AS (
       SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(named) ? named.split(",") : [named]).map(literal)}]) AS word
       WHERE word IN (oid::text, relfilenode::text) OR oid::regclass::text IN (word, 'public.' || word, 'public.' || quote_ident(word)))
-    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, owned.* FROM pg_class, LATERAL (
+    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ${SHAPE} AS shape, owned.* FROM pg_class, LATERAL (
       SELECT coalesce(array_agg(objid::regclass::text), '{}') AS sequences, coalesce(array_agg(format(
-        'SELECT pg_catalog.setval(s, %s) FROM to_regclass(%L) s WHERE coalesce(pg_sequence_last_value(s), 0) < %1$s', reached, objid::regclass))
+        'SELECT pg_catalog.setval(s, %s) FROM to_regclass(%L) s WHERE pg_catalog.nextval(s) < %1$s', reached, objid::regclass))
         FILTER (WHERE reached > 0 AND seqincrement > 0 AND NOT seqcycle), '{}') AS advances
       FROM pg_depend JOIN pg_sequence ON seqrelid = objid, pg_sequence_last_value(seqrelid) AS reached
       WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid IN (pg_class.oid, pg_partition_root(pg_class.oid))) AS owned

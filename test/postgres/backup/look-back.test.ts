@@ -203,9 +203,38 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     );
     await bringBack(found);
     const counts = ["parent", "child", "moved", "watched", "shifted WHERE note = 'x' AND more = 'y'"];
-    expect(m1.sql(`SELECT ${counts.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe(
-      "300|100|0|0|300",
+    expect(m1.sql(`SELECT ${counts.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe("300|100|0|0|0");
+  });
+
+  test("they load nothing past a new key, a changed column, a partition's trigger, a rule or a line break", async () => {
+    const broken = `"a\nexit 9 #"`;
+    m1.sql(
+      ...["swapped", "retyped", "replaced", "ruled"].map((name) => table(name)),
+      `CREATE TABLE rekeyed AS SELECT generate_series(1, 300) AS n; CREATE TABLE ${broken} AS TABLE rekeyed`,
+      "CREATE TABLE whole (id int PRIMARY KEY, note text) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF whole DEFAULT",
+      "INSERT INTO whole TABLE ruled; CREATE TRIGGER stamp BEFORE INSERT ON whole FOR EACH ROW EXECUTE FUNCTION stamp()",
+      "CREATE RULE noted AS ON INSERT TO ruled DO ALSO NOTIFY noted",
     );
+    const names = ["swapped", "retyped", "replaced", "ruled", "part", "rekeyed", broken];
+    const numbers = m1.sql(`SELECT concat_ws(',', ${names.map((name) => `'${name}'::regclass::oid`)})`);
+    const [found] = await changesBy(
+      `${names.map((name) => `DELETE FROM ${name};`).join("")} INSERT INTO rekeyed VALUES (1)`,
+      "ALTER TABLE rekeyed ADD id serial PRIMARY KEY",
+      "ALTER TABLE swapped RENAME note TO former; ALTER TABLE swapped ADD note text",
+      "ALTER TABLE retyped ALTER id TYPE bigint USING id * 100",
+      "DROP TABLE replaced; CREATE TABLE replaced (id int PRIMARY KEY, note text)",
+    );
+    const commands = (await open(found, { table: numbers })).slice(2).filter((line) => line.startsWith(" "));
+    expect(commands).toHaveLength(3);
+    for (const command of commands) runPipe(command);
+    await close();
+    expect(m1.sql(`SELECT ${names.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe("0|0|0|0|0|1|0");
+  });
+
+  test("they do not set back a sequence that was moved ahead and not used since", async () => {
+    m1.sql(table("ahead"));
+    await bringBack((await changesBy("DELETE FROM ahead", "SELECT setval('ahead_id_seq', 5000, false)"))[0]);
+    expect(m1.sql("SELECT count(*), nextval('ahead_id_seq') >= 5000 FROM ahead")).toBe("300|t");
   });
 
   test("they move a sequence that was restarted past the old rows", async () => {

@@ -56,7 +56,8 @@ beforeEach(async () => {
     if (question.kind === "close-look-back") reports.delete(memberId);
     if (question.kind === "begin-look-back") {
       const copy = { phase: "open" as const, target: "lsn 0/5000148", instructions: ["dump private_table"] };
-      const search = { phase: "succeeded" as const, found: { changes: [CHANGE], notes: ["a file is lost"] } };
+      const changes = [CHANGE, { ...CHANGE, kind: "update" as const }];
+      const search = { phase: "succeeded" as const, found: { changes, notes: ["a file is lost"] } };
       reports.set(memberId, {
         operationId: question.operationId,
         message: "",
@@ -84,6 +85,8 @@ test("a search runs on the primary's host, and prints a command that a shell rea
   expect(Bun.spawnSync(["sh", "-c", `printf '%s|' ${line}`]).stdout.toString()).toBe(
     "--to-lsn|0/5000148|--database|a $(shop)|--table|16400,16403|",
   );
+  // The old rows of an UPDATE must not be inserted.
+  expect(out.match(/ --to-lsn .*/g)?.map((each) => each.includes("--table"))).toEqual([true, false]);
   expect(JSON.stringify(member.fake.commands)).not.toContain("hunter2");
 });
 
