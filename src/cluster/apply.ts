@@ -43,8 +43,8 @@ import { finishOperation, progressOperation } from "./history/apply-operations.t
 import { audited } from "./history/audit.ts";
 import { advanceAuthority, replaceAuthority, steerAuthority } from "./identity/apply-authority.ts";
 import { createToken, noteTokenUse, revokeToken } from "./identity/apply-tokens.ts";
-import { advanceUpgrade, beginRollback, beginUpgrade, endWayBack } from "./major/apply-upgrade.ts";
-import { unlessLostInUpgrade } from "./major/late-additions.ts";
+import { advanceUpgrade, beginRollback, beginUpgrade, endWayBack } from "./major-upgrade/apply-upgrade.ts";
+import { unlessLostInUpgrade } from "./major-upgrade/late-additions.ts";
 import { confirmRecovery } from "./members/apply-former.ts";
 import {
   addMember,

@@ -7,7 +7,7 @@ import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind, OperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
-import type { UpgradeChange } from "./major/upgrade-changes.ts";
+import type { UpgradeChange } from "./major-upgrade/upgrade-changes.ts";
 import type {
   CloneFrom,
   Damage,

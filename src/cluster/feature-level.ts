@@ -1,6 +1,6 @@
 import type { Change } from "./command.ts";
 import { HOST_OPERATIONS } from "./history/operation-kind.ts";
-import { UPGRADE_CHANGES } from "./major/upgrade-changes.ts";
+import { UPGRADE_CHANGES } from "./major-upgrade/upgrade-changes.ts";
 import { SITE_CHANGES } from "./site/site-changes.ts";
 import type { ClusterState } from "./state.ts";
 

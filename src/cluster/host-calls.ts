@@ -2,11 +2,12 @@
 
 import type { MemberId } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
+import * as takeover from "./adopt/calls.ts";
 import * as backup from "./backup/calls.ts";
 import * as failover from "./failover/calls.ts";
 import * as hba from "./hba/calls.ts";
 import type { HostCall } from "./host-call.ts";
-import * as major from "./major/calls.ts";
+import * as major from "./major-upgrade/calls.ts";
 import * as members from "./members/calls.ts";
 import * as monitoring from "./monitoring/calls.ts";
 import * as parameters from "./parameters/calls.ts";
@@ -15,7 +16,6 @@ import * as replication from "./replication/calls.ts";
 import * as roles from "./roles/calls.ts";
 import * as site from "./site/calls.ts";
 import * as status from "./status/calls.ts";
-import * as takeover from "./takeover/calls.ts";
 
 export const HOST_CALLS = [
   ...Object.values(backup),

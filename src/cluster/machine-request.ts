@@ -1,3 +1,4 @@
+import type { StandbyToBe } from "./adopt/existing-data.ts";
 import { trusted } from "./host-call.ts";
 import {
   ancestors,
@@ -27,7 +28,6 @@ import { message, type RequestIn } from "./messages/message.ts";
 import { managedSettings } from "./messages/settings-fields.ts";
 import type { BackupToClone } from "./replication/backup-clone.ts";
 import type { InitdbOptions } from "./state.ts";
-import type { StandbyToBe } from "./takeover/existing-data.ts";
 
 const HOUR_MS = 3_600_000;
 /** How long a member waits for a stop that the supervisor itself ends when it stands still. */

@@ -1,6 +1,7 @@
 import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
+import type { ExistingData } from "./adopt/existing-data.ts";
 import type { ArchiveStatus } from "./backup/archive.ts";
 import type { ToolReport } from "./backup/backup-tool.ts";
 import type { RetentionTrouble } from "./backup/expiry.ts";
@@ -11,7 +12,7 @@ import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { CertificatesStatus } from "./identity/certificates-status.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
-import type { UpgradeReport } from "./major/major-upgrade.ts";
+import type { UpgradeReport } from "./major-upgrade/major-upgrade.ts";
 import type { EndingStatus } from "./members/ending.ts";
 import type { FormersReport } from "./members/former-clusters.ts";
 import type { ListenersReport } from "./monitoring/receivers.ts";
@@ -40,7 +41,6 @@ import type { LockWait, Obstacles } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
 import type { StartReport } from "./status/start-failure.ts";
-import type { ExistingData } from "./takeover/existing-data.ts";
 
 /**
  * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to

@@ -9,7 +9,7 @@ import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
 import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
-import type { MajorUpgrade, WayBack } from "./major/major-upgrade.ts";
+import type { MajorUpgrade, WayBack } from "./major-upgrade/major-upgrade.ts";
 import type { Member } from "./member.ts";
 import type { FormerCluster } from "./members/former-clusters.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";

@@ -1,5 +1,6 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
+import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
 import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
@@ -11,7 +12,6 @@ import { whyUnfit } from "../cluster/status/fitness.ts";
 import { stopsWrites } from "../cluster/status/obstacles.ts";
 import { keepsAllOut } from "../cluster/status/refusal.ts";
 import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
-import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 /** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */

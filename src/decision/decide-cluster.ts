@@ -6,6 +6,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
+import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
 import { hasPhase, recordOf } from "../cluster/failover/failover-history.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
 import { patienceOf } from "../cluster/failover/patience.ts";
@@ -27,7 +28,7 @@ import {
   type Switchover,
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/status/writable.ts";
-import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
+import { decideTakeoverEnd } from "./adopt/takeover-end.ts";
 import { endAdoption } from "./backup/end-adoption.ts";
 import { type ClusterDecision, finish, hold, progress, propose } from "./cluster-decision.ts";
 import {
@@ -52,8 +53,8 @@ import { prefersReturn } from "./failover/restart-first.ts";
 import { isShuttingDown, judgePrimary, PROMOTION_STILL_MS } from "./failover/suspicion.ts";
 import { decideLost } from "./failover/tell-lost.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
-import { decidePausedUpgrade, decideUpgrade } from "./major/decide-upgrade.ts";
-import { decideWayBack } from "./major/decide-way-back.ts";
+import { decidePausedUpgrade, decideUpgrade } from "./major-upgrade/decide-upgrade.ts";
+import { decideWayBack } from "./major-upgrade/decide-way-back.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
@@ -67,7 +68,6 @@ import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideEnd } from "./roles/decide-break-glass.ts";
 import { decideFollowing } from "./site/decide-following.ts";
 import { decideCeding, isCeding, unrecordedMark } from "./site/decide-handover.ts";
-import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 

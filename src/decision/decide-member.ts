@@ -14,6 +14,7 @@ import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
 import { memberById, type Reign } from "../cluster/state.ts";
+import { decideForeign, decideTakeover, isTakingOver } from "./adopt/decide-existing.ts";
 import { decideClone, isPrimaryReady } from "./decide-clone.ts";
 import {
   decideDamaged,
@@ -36,9 +37,9 @@ import { commitsRestOn, decideSickStandby } from "./failover/decide-sick.ts";
 import { hasReignedBefore, relateRecovery } from "./failover/lineage.ts";
 import { isLeasedReign, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
-import { isAwaitedAfterUpgrade } from "./major/awaited-primary.ts";
-import { decideOtherSystem } from "./major/other-system.ts";
-import { decideUpgradeStop, withUpgradeWork } from "./major/upgrade-member.ts";
+import { isAwaitedAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
+import { decideOtherSystem } from "./major-upgrade/other-system.ts";
+import { decideUpgradeStop, withUpgradeWork } from "./major-upgrade/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
 import { unlessEnding } from "./members/decide-ending.ts";
 import { decideStoppedMember } from "./members/decide-stopped-member.ts";
@@ -63,7 +64,6 @@ import { mayRefetchDamage, mustReplayDoubtedWal, whyNeverConsistent } from "./re
 import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
 import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
 import { decideOldSlots } from "./site/left-by-reign.ts";
-import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;

@@ -2,7 +2,7 @@ import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
 import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
-import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
+import type { UpgradeReport } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";

@@ -1,7 +1,7 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
-import type { UpgradedData, UpgradeStep } from "../cluster/major/major-upgrade.ts";
+import type { UpgradedData, UpgradeStep } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { Reason } from "./reasons.ts";
 
 /**

@@ -23,7 +23,7 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
-import { type Environment, startDaemon, variablesOf } from "../outside/program.ts";
+import { type Environment, startDaemon, variablesOf } from "../system/program.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {

@@ -1,8 +1,8 @@
 /** Runs PostgreSQL's own pgbench. It ends when its server dies, and is started again on the new primary. */
 
 import type { Clock } from "../base/clock.ts";
-import { runProgram } from "../outside/program.ts";
 import type { LedgerServer } from "../postgres/ledger-writer.ts";
+import { runProgram } from "../system/program.ts";
 
 export interface PgbenchOptions {
   readonly program: string;

@@ -1,6 +1,6 @@
 /** Which system user runs the PostgreSQL of members on this machine: PostgreSQL refuses root. */
-import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
-import { findUser, type SystemUser } from "../outside/system-user.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { findUser, type SystemUser } from "../system/system-user.ts";
 
 export type PostgresUser = SystemUser;
 

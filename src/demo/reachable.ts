@@ -16,7 +16,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 import { type PostgresUser, succeedsAs } from "./postgres-user.ts";
 
 /** The kernel's limit for the path of a Unix socket, minus the longest name that a member adds. */

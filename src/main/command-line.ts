@@ -48,7 +48,7 @@ const ports: CliPorts = {
     (await import("./doctor/examine-host.ts")).examineHost(configPath, process.env),
   readHostFiles: async (configPath) =>
     (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
-  release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
+  release: async (...args) => (await import("./adopt/release-command.ts")).release(...args),
   stopPooler: async (configPath) => (await import("./pooler/stop-pooler.ts")).stopPooler(configPath),
   shutdown: {
     run: async (request) => (await import("./members/shutdown.ts")).runShutdown(request),

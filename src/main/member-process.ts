@@ -19,9 +19,9 @@ import { type ApiListener, listenApi } from "../api/server/listen-api.ts";
 import { defined } from "../base/assert.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
+import type { Founder } from "../bootstrap/founder.ts";
 import { wasRemoved, whyRemoved } from "../consensus/removal-note.ts";
 import { EXIT_REMOVED } from "../consensus/worker-protocol.ts";
-import type { Founder } from "../founding/founder.ts";
 import { loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
 import { closeKeyToGroup, storeKeyPathOf } from "../store/store-key.ts";
@@ -29,6 +29,7 @@ import { STAND_IN_VARIABLE } from "../supervisor/process/member-guard.ts";
 import { NextRelease } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
 import { openingFor } from "../supervisor/status/opening-for.ts";
+import { awaitsHealthPort, claimOfPatroni } from "./adopt/patronis-port.ts";
 import { apiPorts } from "./api-ports.ts";
 import { FromBackup } from "./backup/from-backup.ts";
 import { apiSocketPath } from "./config/config.ts";
@@ -51,7 +52,6 @@ import { lockDataDirectory } from "./process/data-lock.ts";
 import { watchRequestLoad } from "./process/request-load.ts";
 import { compileEagerly } from "./process/runtime-settings.ts";
 import { freePorts, sharedPorts } from "./status/shared-ports.ts";
-import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 
 /** A removed member's API answers for this long after the end, so that a `member remove` on its own host gets the result. */
 const LAST_ANSWERS_MS = 2_000;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { askProgram } from "../outside/program.ts";
+import { askProgram } from "../system/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import type { WalForm } from "./wal/wal-segments.ts";
 

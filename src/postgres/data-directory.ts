@@ -6,7 +6,7 @@ import type { Marker } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
-import { type DirectoryId, directoryId } from "../outside/own-processes.ts";
+import { type DirectoryId, directoryId } from "../system/own-processes.ts";
 import { MARKER } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
 import { wayOutInImage } from "./stock-image.ts";

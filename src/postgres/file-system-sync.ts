@@ -8,7 +8,7 @@ import { readdir, realpath, statfs } from "node:fs/promises";
 import { release } from "node:os";
 import { join } from "node:path";
 import { mountPointsUnder } from "../disk/mount-point.ts";
-import { type JobProgram, type ProgramResult, runProgram } from "../outside/program.ts";
+import { type JobProgram, type ProgramResult, runProgram } from "../system/program.ts";
 import { linksOf } from "./tablespaces.ts";
 
 /** Fewer are synced in about half a second, and `syncfs` may take longer: it also waits for what other programs have written to that disk. */

@@ -4,7 +4,7 @@ import type { ClusterId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
-import { type JobProgram, type ProgramFailure, runProgram } from "../outside/program.ts";
+import { type JobProgram, type ProgramFailure, runProgram } from "../system/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
 import { withoutOwnedSettings } from "./parameters/auto-conf.ts";
 import { quoteSetting } from "./parameters/render-config.ts";

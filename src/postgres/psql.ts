@@ -1,8 +1,8 @@
 /** The one way to ask a server through `psql`. The supervisor has no driver, and the driver has no channel binding. */
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
-import { type ProgramFailure, type ProgramOptions, runProgram } from "../outside/program.ts";
-import type { Limit } from "../outside/program-limit.ts";
+import { type ProgramFailure, type ProgramOptions, runProgram } from "../system/program.ts";
+import type { Limit } from "../system/program-limit.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
 import { programSession, renderOptions } from "./session-settings.ts";
 

@@ -1,5 +1,5 @@
 import { parseIpAddress } from "../base/ip-network.ts";
-import { BRIEF_MS_MAX, runProgram } from "../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../system/program.ts";
 
 /**
  * Resolves a host name as libpq does, by the C library. In a process of its own: here a name server that hangs would occupy one of the few

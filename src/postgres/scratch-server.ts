@@ -5,14 +5,9 @@
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
-import { childOf, type StartedProcess, signalProcess } from "../outside/own-processes.ts";
-import {
-  type ProgramOptions,
-  type ProgramResult,
-  runProgram,
-  serverEnvironment,
-} from "../outside/program.ts";
-import type { Limit } from "../outside/program-limit.ts";
+import { childOf, type StartedProcess, signalProcess } from "../system/own-processes.ts";
+import { type ProgramOptions, type ProgramResult, runProgram, serverEnvironment } from "../system/program.ts";
+import type { Limit } from "../system/program-limit.ts";
 
 /** They go on the command line, where ALTER SYSTEM does not reach, and which every user of the host can read. Null: as the files say. */
 export type ScratchSettings = Readonly<Record<string, string | null>>;

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/members/tested-majors.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {

@@ -27,11 +27,12 @@ import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
 import { hiddenIn } from "../cluster/spec/secrets.ts";
 import { FENCE_MARK, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
+import { UNCONFIGURED } from "../postgres/adopt/own-settings.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
 import { suitsSyncfs } from "../postgres/file-system-sync.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
-import { tryMajor } from "../postgres/major/try-major.ts";
+import { tryMajor } from "../postgres/major-upgrade/try-major.ts";
 import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
 import {
   AutoConfWatch,
@@ -48,7 +49,6 @@ import {
 } from "../postgres/parameters/render-config.ts";
 import { tryConfiguration, tryUnconfigured } from "../postgres/parameters/try-config.ts";
 import { LIBRARY_PATH, placeDecoy } from "../postgres/replication/hold-workers.ts";
-import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import type { Installation } from "../postgres/versions.ts";
 import {
   type FencingStore,
@@ -57,7 +57,7 @@ import {
   refuseStale,
   withSettings,
 } from "./failover/fencing-state.ts";
-import { GuardKeeper } from "./former/guard-keeper.ts";
+import { GuardKeeper } from "./former-service/guard-keeper.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";

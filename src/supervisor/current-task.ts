@@ -3,10 +3,10 @@ import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
-import { processStat } from "../outside/own-processes.ts";
-import type { JobProgram, ProgramFailure } from "../outside/program.ts";
-import { Stillness } from "../outside/stillness.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
+import { processStat } from "../system/own-processes.ts";
+import type { JobProgram, ProgramFailure } from "../system/program.ts";
+import { Stillness } from "../system/stillness.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
 import { RequestRefused } from "./socket/refused.ts";
 

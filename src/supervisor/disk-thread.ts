@@ -9,9 +9,10 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import { ownUser } from "../outside/system-user.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { installationOf } from "../postgres/versions.ts";
+import { ownUser } from "../system/system-user.ts";
+import { lookAtExisting } from "./adopt/other-manager.ts";
 import { Watchdog } from "./failover/watchdog.ts";
 import { openWatchdogDevice } from "./failover/watchdog-device.ts";
 import type {
@@ -22,7 +23,7 @@ import type {
   FromDiskThread,
   SupervisorSettings,
   ToDiskThread,
-} from "./front/thread-protocol.ts";
+} from "./main-thread/thread-protocol.ts";
 import { findServer } from "./postmaster.ts";
 import { HandOver } from "./process/hand-over.ts";
 import { hostTime } from "./process/host-time.ts";
@@ -36,7 +37,6 @@ import { MemberLines } from "./socket/member-lines.ts";
 import { isOfFront, type SupervisorResponse } from "./socket/protocol.ts";
 import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
 import { Supervisor } from "./supervisor.ts";
-import { lookAtExisting } from "./takeover/other-manager.ts";
 
 declare const self: Worker;
 

@@ -8,7 +8,7 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { within } from "../base/within.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
-import type { JobProgram } from "../outside/program.ts";
+import type { JobProgram } from "../system/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
 import { endLeftProgram, jobProgram } from "./process/left-program.ts";

@@ -6,10 +6,10 @@ import type { Log } from "../base/log.ts";
 import { comparePositions, formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
+import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
 import { historyFileName } from "../cluster/backup/archive.ts";
 import type { FoundData, NotedData, OtherData } from "../cluster/failover/noted-data.ts";
 import type { ForkCare } from "../cluster/machine-request.ts";
-import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
 import { completeBegunSegments } from "../postgres/backup/begun-segments.ts";
@@ -24,14 +24,14 @@ import { archiveFork } from "../postgres/replication/rewind.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
+import { lookAtExisting } from "./adopt/other-manager.ts";
+import { withPatroni } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
 import type { Programs } from "./programs.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
-import { lookAtExisting } from "./takeover/other-manager.ts";
-import { withPatroni } from "./takeover/patroni-files.ts";
 
 /** The contents of the file that marks a damaged data directory. */
 interface DistrustMark {

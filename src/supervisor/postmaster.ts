@@ -10,19 +10,6 @@ import { type Message, messagesIn } from "../cluster/monitoring/server-messages.
 import type { DiskStatus } from "../cluster/observation.ts";
 import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
-import {
-  allPostgresIn,
-  childIdsOf,
-  childOf,
-  type DirectoryId,
-  directoryId,
-  type OwnProcess,
-  postgresIn,
-  type StartedProcess,
-  signalOwn,
-  workingDirectoryOf,
-} from "../outside/own-processes.ts";
-import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../outside/program.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
   closeToOthers,
@@ -34,6 +21,19 @@ import { fatalIn } from "../postgres/last-fatal.ts";
 import { collectedMessages } from "../postgres/log-ends.ts";
 import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
 import { saidOf } from "../postgres/parameters/try-config.ts";
+import {
+  allPostgresIn,
+  childIdsOf,
+  childOf,
+  type DirectoryId,
+  directoryId,
+  type OwnProcess,
+  postgresIn,
+  type StartedProcess,
+  signalOwn,
+  workingDirectoryOf,
+} from "../system/own-processes.ts";
+import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../system/program.ts";
 import { closeConnectionsOf } from "./process/client-socket.ts";
 import { FastStop, type StopLimit } from "./process/fast-stop.ts";
 import { HeadwayWatch } from "./process/headway-watch.ts";

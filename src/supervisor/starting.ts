@@ -1,8 +1,8 @@
 import type { Result } from "../base/result.ts";
 import { RUNS_AS_BEFORE } from "../cluster/status/start-failure.ts";
-import type { JobProgram } from "../outside/program.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
+import type { JobProgram } from "../system/program.ts";
 import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
 import type { Parts } from "./parts.ts";
 import type { StartFailure } from "./postmaster.ts";

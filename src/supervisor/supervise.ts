@@ -5,8 +5,8 @@
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { Front } from "./front/front.ts";
-import type { SupervisorSettings } from "./front/thread-protocol.ts";
+import { Front } from "./main-thread/front.ts";
+import type { SupervisorSettings } from "./main-thread/thread-protocol.ts";
 import { LineFraming } from "./socket/line-framing.ts";
 import { parseEnvelope, parseNotice } from "./socket/parse-request.ts";
 import type { SupervisorEvent } from "./socket/protocol.ts";

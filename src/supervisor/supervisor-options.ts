@@ -3,7 +3,7 @@
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { StartedProcess } from "../outside/own-processes.ts";
+import type { StartedProcess } from "../system/own-processes.ts";
 import type { Lease } from "./failover/lease.ts";
 import type { Watchdog } from "./failover/watchdog.ts";
 import type { HostTime } from "./process/host-time.ts";

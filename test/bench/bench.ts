@@ -30,7 +30,7 @@ import {
 } from "./load/load-report.ts";
 import { measureRecovery } from "./load/recovery-bench.ts";
 import { measurePooler, measureThroughput } from "./load/throughput-bench.ts";
-import { type MajorReport, majorTable, measureMajor } from "./major/major-bench.ts";
+import { type MajorReport, majorTable, measureMajor } from "./major-upgrade/major-bench.ts";
 import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
 import type { Stage } from "./stage.ts";

@@ -3,7 +3,6 @@
 import { closeSync, existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../src/base/lsn.ts";
-import { runProgram } from "../../src/outside/program.ts";
 import {
   hasPageAt,
   openIfThere,
@@ -11,6 +10,7 @@ import {
   type WalForm,
   type WalSegment,
 } from "../../src/postgres/wal/wal-segments.ts";
+import { runProgram } from "../../src/system/program.ts";
 
 const PAGE_BYTES = 8_192;
 const SEGMENT_NAME = /^[0-9A-F]{24}$/;

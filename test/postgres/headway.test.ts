@@ -6,15 +6,15 @@ import { perform } from "../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../src/agent/ports.ts";
 import { defined } from "../../src/base/assert.ts";
 import type { WatchedWork } from "../../src/cluster/status/headway.ts";
+import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
+import { processState, processTitle } from "../../src/supervisor/process/process-table.ts";
 import {
   allPostgresIn,
   directoryId,
   type OwnProcess,
   signalOwn,
   signalProcess,
-} from "../../src/outside/own-processes.ts";
-import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
-import { processState, processTitle } from "../../src/supervisor/process/process-table.ts";
+} from "../../src/system/own-processes.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";

@@ -2,11 +2,15 @@
 import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { changedDeclaration, insideQuestions } from "../../src/cluster/roles/declared.ts";
-import { runProgram } from "../../src/outside/program.ts";
+import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { readUnloggedTables } from "../../src/postgres/failover/read-price-facts.ts";
-import { readCodeAuthors } from "../../src/postgres/major/code-authors.ts";
-import { analyzePartitioned, superuserAt, surveyServer } from "../../src/postgres/major/survey-server.ts";
-import { readExistingServer } from "../../src/postgres/takeover/existing-server.ts";
+import { readCodeAuthors } from "../../src/postgres/major-upgrade/code-authors.ts";
+import {
+  analyzePartitioned,
+  superuserAt,
+  surveyServer,
+} from "../../src/postgres/major-upgrade/survey-server.ts";
+import { runProgram } from "../../src/system/program.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { ALL_WIRES, TRIP_ALL, Tripwires } from "../support/postgres/tripwires.ts";

@@ -1,8 +1,8 @@
 /** What people set for roles and databases changes nothing about what guacamole reads of a publisher, a primary or an existing server. */
 import { beforeAll, expect, test } from "bun:test";
+import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { askPublisher } from "../../src/postgres/replication/ask-publisher.ts";
 import { askSource } from "../../src/postgres/replication/ask-source.ts";
-import { readExistingServer } from "../../src/postgres/takeover/existing-server.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";

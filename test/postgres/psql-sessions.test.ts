@@ -1,7 +1,7 @@
 /** Each kind of `psql` session gets its answer from a standby with unusual defaults. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { psql, type Session } from "../../src/postgres/psql.ts";
-import { readExistingServer } from "../../src/postgres/takeover/existing-server.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";

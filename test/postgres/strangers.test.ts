@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/outside/own-processes.ts";
 import { processState } from "../../src/supervisor/process/process-table.ts";
+import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/system/own-processes.ts";
 import { MountNamespace } from "../support/hosts/mount-namespace.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";

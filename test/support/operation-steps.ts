@@ -2,7 +2,7 @@
 import { defined } from "../../src/base/assert.ts";
 import type { apply } from "../../src/cluster/apply.ts";
 import type { Change, Command } from "../../src/cluster/command.ts";
-import type { UpgradeAdvance } from "../../src/cluster/major/upgrade-changes.ts";
+import type { UpgradeAdvance } from "../../src/cluster/major-upgrade/upgrade-changes.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";
 import {
   ASKED,

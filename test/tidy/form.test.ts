@@ -11,7 +11,7 @@ const LEAST_FILES = 30;
 const SUBJECTS: readonly string[] = [
   "status",
   "members",
-  "takeover",
+  "adopt",
   "failover",
   "replication",
   "backup",
@@ -24,7 +24,7 @@ const SUBJECTS: readonly string[] = [
   "monitoring",
   "pooler",
   "site",
-  "major",
+  "major-upgrade",
   "console",
   "kubernetes",
 ];

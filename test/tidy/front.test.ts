@@ -28,7 +28,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "src/supervisor/process/client-socket.ts": ["readFileSync", "readdirSync", "readlinkSync"],
   "src/supervisor/status/connection-limit.ts": ["closeSync", "openSync", "readFileSync", "readdirSync"],
   // `/proc`, too, but for `statSync`, which follows a process into its directory: see `WITHOUT_DISK`.
-  "src/outside/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],
+  "src/system/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],
   // guacamole's own program.
   "src/supervisor/process/next-release.ts": ["Bun.spawn", "statSync"],
 };

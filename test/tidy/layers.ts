@@ -20,7 +20,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: "cluster", mayImport: ["base"], owns: [] },
   { folder: "decision", mayImport: ["cluster", "base"], owns: [] },
   { folder: "disk", mayImport: [], owns: [] },
-  { folder: "outside", mayImport: ["base"], owns: [] },
+  { folder: "system", mayImport: ["base"], owns: [] },
   { folder: "raft", mayImport: ["base"], owns: [] },
   {
     folder: "store",
@@ -35,24 +35,24 @@ export const LAYERS: readonly Layer[] = [
   },
   // The running member of a Raft group: its worker thread, and the client of that on the main thread.
   { folder: "consensus", mayImport: ["peer", "store", "raft", "disk", "cluster", "base"], owns: [] },
-  { folder: "postgres", mayImport: ["outside", "disk", "cluster", "base"], owns: ["postgres"] },
+  { folder: "postgres", mayImport: ["system", "disk", "cluster", "base"], owns: ["postgres"] },
   {
     folder: "supervisor",
-    mayImport: ["postgres", "outside", "disk", "cluster", "base"],
+    mayImport: ["postgres", "system", "disk", "cluster", "base"],
     except: ["postgres/probe.ts", "postgres/roles/catalog.ts"],
     owns: [],
   },
   // The work that a route and a loop both begin on other hosts.
-  { folder: "dispatch", mayImport: ["decision", "cluster", "base"], owns: [] },
+  { folder: "job-launch", mayImport: ["decision", "cluster", "base"], owns: [] },
   {
     folder: "agent",
     mayImport: [
-      "dispatch",
+      "job-launch",
       "decision",
       "raft",
       "postgres",
       "supervisor",
-      "outside",
+      "system",
       "disk",
       "cluster",
       "base",
@@ -61,14 +61,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "api",
-    mayImport: ["dispatch", "outside/http.ts", "decision", "cluster", "base"],
+    mayImport: ["job-launch", "system/http.ts", "decision", "cluster", "base"],
     owns: ["elysia", "@elysiajs/swagger", "@sinclair/typebox", "swagger-ui-dist", "jose"],
   },
   // How members with the same file find each other, before there is anything to agree with.
-  { folder: "founding", mayImport: ["outside/http.ts", "cluster", "base"], owns: [] },
+  { folder: "bootstrap", mayImport: ["system/http.ts", "cluster", "base"], owns: [] },
   {
     folder: "cli",
-    mayImport: ["api", "outside/http.ts", "cluster", "base"],
+    mayImport: ["api", "system/http.ts", "cluster", "base"],
     owns: ["commander", "@commander-js/extra-typings", "cli-table3", "yaml"],
   },
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.
@@ -79,7 +79,7 @@ export const LAYERS: readonly Layer[] = [
       "api/status/cluster-documents.ts",
       "api/http/operation-document.ts",
       "postgres",
-      "outside",
+      "system",
       "cluster",
       "base",
     ],
@@ -94,10 +94,10 @@ export const LAYERS: readonly Layer[] = [
     mayImport: [
       "demo",
       "cli",
-      "founding",
+      "bootstrap",
       "api",
       "agent",
-      "dispatch",
+      "job-launch",
       "supervisor",
       "postgres",
       "consensus",
@@ -105,7 +105,7 @@ export const LAYERS: readonly Layer[] = [
       "store",
       "raft",
       "decision",
-      "outside",
+      "system",
       "disk",
       "cluster",
       "base",

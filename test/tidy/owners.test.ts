@@ -15,7 +15,7 @@ const WAYS: readonly Way[] = [
   {
     name: "starting a program",
     pattern: /\bBun\.(?:spawn|\$)|\bspawnSync\b|child_process|\{[^}]*(?:\bspawn\b|\$)[^}]*\} from "bun"/,
-    owner: "src/outside/program.ts",
+    owner: "src/system/program.ts",
     exceptions: {
       "src/supervisor/process/next-release.ts":
         "the supervisor's front loads no module that can wait for a disk (front.test.ts)",
@@ -33,7 +33,7 @@ const WAYS: readonly Way[] = [
     name: "an HTTP request",
     // A method of that name has a typed parameter, or is a server's handler.
     pattern: /(?<![.#\w]|async )(?:Bun\.|globalThis\.)?fetch\((?!\w+: )|from "node:https?"/,
-    owner: "src/outside/http.ts",
+    owner: "src/system/http.ts",
     exceptions: { "src/console/client/request.ts": "it runs in the browser" },
   },
 ];

@@ -16,7 +16,7 @@ const ALLOWED: readonly string[] = [
   // Reads the line that this process has just written, and writing to the log must not fail.
   "src/main/process/text-line.ts",
   // Patroni's YAML. The parser refuses what is too deep for it, and only named keys are read.
-  "src/supervisor/takeover/patroni-files.ts",
+  "src/supervisor/adopt/patroni-files.ts",
   // These read package.json at build time, and are no part of the program.
   "src/packaging/licences.ts",
   "src/packaging/make-package.ts",

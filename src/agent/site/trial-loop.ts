@@ -21,7 +21,7 @@ import {
   type TrialFiles,
 } from "../../cluster/site/trials.ts";
 import { checksOf, type StorageFindings } from "../../cluster/site/writer-checks.ts";
-import { hostsOf, tryStorageOfSite } from "../../dispatch/try-site.ts";
+import { hostsOf, tryStorageOfSite } from "../../job-launch/try-site.ts";
 import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";

@@ -7,7 +7,7 @@ import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { archiveNow } from "../../dispatch/archive-now.ts";
+import { archiveNow } from "../../job-launch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { dispatcherOf, readSnapshot, requireReign } from "../http/read-snapshot.ts";

@@ -15,7 +15,7 @@ import {
   restoreCommandIn,
 } from "../../decision/backup/choose-copy.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
-import { listBackups } from "../../dispatch/plan-rehearsal.ts";
+import { listBackups } from "../../job-launch/plan-rehearsal.ts";
 import { acceptedOperation, type Call, onHost, read } from "../http/endpoint.ts";
 import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";

@@ -1,6 +1,6 @@
 import { t } from "elysia";
 import { memberName } from "../../cluster/state.ts";
-import { planRehearsal } from "../../dispatch/plan-rehearsal.ts";
+import { planRehearsal } from "../../job-launch/plan-rehearsal.ts";
 import { onHost } from "../http/endpoint.ts";
 import { granted } from "../http/problem.ts";
 import { dispatcherOf, namedMember } from "../http/read-snapshot.ts";

@@ -18,8 +18,8 @@ import {
   restoreCommandIn,
 } from "../../decision/backup/choose-copy.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { archiveNow } from "../../dispatch/archive-now.ts";
-import { listBackups } from "../../dispatch/plan-rehearsal.ts";
+import { archiveNow } from "../../job-launch/archive-now.ts";
+import { listBackups } from "../../job-launch/plan-rehearsal.ts";
 import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, granted, invalidInput } from "../http/problem.ts";

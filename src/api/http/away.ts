@@ -3,7 +3,7 @@
  * then, and a moment later the member itself may answer.
  */
 import { setTimeout } from "node:timers/promises";
-import type { HttpAnswer } from "../../outside/http.ts";
+import type { HttpAnswer } from "../../system/http.ts";
 
 const AGAIN_MS = 200;
 

@@ -16,7 +16,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
-import type { Route } from "../../outside/http.ts";
+import type { Route } from "../../system/http.ts";
 import type { FromBackupBody, FromBackupDocument } from "../backup/from-backup-documents.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
 import type { ProblemCode } from "./problem-codes.ts";

@@ -5,7 +5,7 @@ import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { type ClusterState, memberByName, type Reign } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { noPrimary } from "../../decision/refused.ts";
-import type { Dispatcher } from "../../dispatch/dispatcher.ts";
+import type { Dispatcher } from "../../job-launch/dispatcher.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, granted, notReadyProblem } from "./problem.ts";
 

@@ -5,7 +5,7 @@ import { parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
 import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type IdentityProvider, validateUrl } from "../../cluster/identity/identity.ts";
-import { http } from "../../outside/http.ts";
+import { http } from "../../system/http.ts";
 
 /** For each of the two requests. */
 const DEADLINE_MS = 5_000;

@@ -3,6 +3,8 @@ import type { Member } from "../../cluster/member.ts";
 import { firstParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
 import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { awaitRoom } from "../adopt/await-room.ts";
+import { prepareTakeover } from "../adopt/existing-server.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
@@ -10,8 +12,6 @@ import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { askMachines } from "../parameters/ask-machines.ts";
 import { contradiction } from "../spec/section.ts";
 import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "../status/cluster-documents.ts";
-import { awaitRoom } from "../takeover/await-room.ts";
-import { prepareTakeover } from "../takeover/existing-server.ts";
 
 export const initializeRoutes = [
   operation("POST /v1/cluster/initialize", {

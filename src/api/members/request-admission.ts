@@ -3,7 +3,7 @@ import { jsonObjectIn } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { memberIdOf } from "../../cluster/identity/common-name.ts";
-import { type HttpAnswer, type HttpFailure, type HttpRequest, http, type Route } from "../../outside/http.ts";
+import { type HttpAnswer, type HttpFailure, type HttpRequest, http, type Route } from "../../system/http.ts";
 import { isAway, Patience } from "../http/away.ts";
 import { CLUSTER_SERVER_NAME, certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { Refusal } from "../http/ports.ts";

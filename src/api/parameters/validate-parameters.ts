@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { err } from "../../base/result.ts";
-import { whyFormerArchive } from "../../cluster/major/former-archives.ts";
+import { whyFormerArchive } from "../../cluster/major-upgrade/former-archives.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {

@@ -1,5 +1,7 @@
 /** Every endpoint of the API, in the order of the OpenAPI document. */
 
+import { existingServerRoutes } from "../adopt/existing-server-routes.ts";
+import { takeoverCompletionRoutes } from "../adopt/takeover-completion-routes.ts";
 import { backupRoutes } from "../backup/backup-routes.ts";
 import { expiryRoutes } from "../backup/expiry-routes.ts";
 import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
@@ -25,7 +27,7 @@ import { identityRoutes } from "../identity/identity-routes.ts";
 import { tokenRoutes } from "../identity/token-routes.ts";
 import type { TokenUse } from "../identity/token-use.ts";
 import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
-import { majorRoutes } from "../major/major-routes.ts";
+import { majorRoutes } from "../major-upgrade/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
 import { formerRoutes } from "../members/former-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
@@ -65,8 +67,6 @@ import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
 import { hostRoutes } from "../status/host-routes.ts";
 import { probeRoutes } from "../status/probe-routes.ts";
-import { existingServerRoutes } from "../takeover/existing-server-routes.ts";
-import { takeoverCompletionRoutes } from "../takeover/takeover-completion-routes.ts";
 import type { RequestWatch } from "./request-watch.ts";
 import { swaggerRoutes } from "./swagger-routes.ts";
 

@@ -9,7 +9,7 @@ import {
 } from "../../cluster/site/readiness.ts";
 import { SEPARATE_ARCHIVE, type SiteTrial } from "../../cluster/site/trials.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { hostsOf } from "../../dispatch/try-site.ts";
+import { hostsOf } from "../../job-launch/try-site.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { describeTrial, doubtsIn } from "./describe-readiness.ts";

@@ -12,7 +12,7 @@ import {
 } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import type { HandoverNeeds, Readiness, TrialAnswer, TrialQuestion } from "../../cluster/site/readiness.ts";
-import { http, type Route } from "../../outside/http.ts";
+import { http, type Route } from "../../system/http.ts";
 import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 import { anyMemberOf } from "../members/request-admission.ts";
 import { credentialOf } from "./link-credential.ts";

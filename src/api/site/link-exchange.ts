@@ -12,7 +12,7 @@ import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
-import { readinessForMajor } from "../major/check-linked-site.ts";
+import { readinessForMajor } from "../major-upgrade/check-linked-site.ts";
 import { answerTrial, readinessFor } from "./answer-trial.ts";
 import { requireInvited, requireOtherSite } from "./link-credential.ts";
 import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";

@@ -7,7 +7,7 @@ import { type HandoverNeeds, type TrialAnswer, troubleKey } from "../../cluster/
 import type { TrialFiles } from "../../cluster/site/trials.ts";
 import { possibleWriters } from "../../cluster/site/writer-checks.ts";
 import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../decision/cluster-snapshot.ts";
-import { librariesOf } from "../../dispatch/try-site.ts";
+import { librariesOf } from "../../job-launch/try-site.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 

@@ -13,12 +13,12 @@ import { otherData } from "../../cluster/site/site-major.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { renewalOf } from "../../decision/site/decide-renewal.ts";
+import { awaitRoom } from "../adopt/await-room.ts";
 import { command, operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember } from "../http/read-snapshot.ts";
 import { firstPrimary } from "../members/initialize-routes.ts";
-import { awaitRoom } from "../takeover/await-room.ts";
 import { describeSite } from "./describe-site.ts";
 import { FollowRequestSchema, SiteSchema, type SourceBody, SourceChangeSchema } from "./site-documents.ts";
 

@@ -3,7 +3,7 @@ import { KEEP_PROTECTIONS } from "../../api/http/keep-protections.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import { jsonObjectIn, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
 import { err, type Result } from "../../base/result.ts";
-import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../outside/http.ts";
+import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../system/http.ts";
 import { isChange } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";

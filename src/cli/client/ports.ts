@@ -2,10 +2,10 @@ import type { SpecForm } from "../../api/spec/spec-form.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Result } from "../../base/result.ts";
 import type { MemberFiles } from "../../cluster/monitoring/support-files.ts";
+import type { Released } from "../adopt/released.ts";
 import type { HostFinding } from "../members/host-finding.ts";
 import type { RecoverPorts } from "../members/recover-ports.ts";
 import type { Terminal } from "../program/terminal.ts";
-import type { Released } from "../takeover/released.ts";
 
 /** Everything that the command line needs from the rest of the program. `main` supplies it. */
 export interface CliPorts {

@@ -7,7 +7,7 @@ import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "
 import type { Command } from "../command.ts";
 import { refuseFor } from "../history/admit.ts";
 import type { EventFields } from "../history/event-fields.ts";
-import { holdsAppointment } from "../major/major-upgrade.ts";
+import { holdsAppointment } from "../major-upgrade/major-upgrade.ts";
 import { withoutNote } from "../member.ts";
 import { withWindowsUnder } from "../members/apply-window.ts";
 import { droppedSlotsAfter } from "../replication/apply-slots.ts";

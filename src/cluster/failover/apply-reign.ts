@@ -7,7 +7,7 @@ import { accept, event, refuse } from "../applied.ts";
 import { takenAtAppointment, withReplaced } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { CohortFields } from "../history/event-fields.ts";
-import { holdsAppointment } from "../major/major-upgrade.ts";
+import { holdsAppointment } from "../major-upgrade/major-upgrade.ts";
 import { stayAfterAll } from "../members/apply-removal.ts";
 import { beginPause } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";

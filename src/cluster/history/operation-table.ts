@@ -3,7 +3,7 @@
  * Claims are computed from the state and the phase, and never stored. They are answers of `apply`: a change needs a new feature level.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { rehearserOf } from "../major/major-upgrade.ts";
+import { rehearserOf } from "../major-upgrade/major-upgrade.ts";
 import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 

@@ -4,8 +4,8 @@ import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.t
 import { archiveDirectoryOf, directoryCommands } from "../backup/archive-setting.ts";
 import { doesNothing } from "../backup/protections.ts";
 import type { Command } from "../command.ts";
-import { formerSystemsAfter, withArchive } from "../major/commit-upgrade.ts";
-import { freeDirectoryOf, PGBACKREST_ALONE } from "../major/former-archives.ts";
+import { formerSystemsAfter, withArchive } from "../major-upgrade/commit-upgrade.ts";
+import { freeDirectoryOf, PGBACKREST_ALONE } from "../major-upgrade/former-archives.ts";
 import { withoutNote } from "../member.ts";
 import { withData } from "../members/apply-members.ts";
 import {

@@ -7,7 +7,7 @@ import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
 import { pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
-import { KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
+import { KEEPS_REPLICATION_FROM } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { isOpen } from "../../cluster/observation.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";

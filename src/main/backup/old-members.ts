@@ -1,7 +1,7 @@
 /** Whether a cluster that is taken for lost still answers. Two clusters would write to one archive. */
 import { certificateFingerprint } from "../../api/http/credential.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { http } from "../../outside/http.ts";
+import { http } from "../../system/http.ts";
 import { parseHostPort } from "../config/host-port.ts";
 
 const DEADLINE_MS = 5_000;

@@ -6,26 +6,26 @@ import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../../base/nesting.ts";
 import { plainValue } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
+import type { FoundingConfig } from "../../bootstrap/founder-options.ts";
 import type { HostTool } from "../../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../../cluster/member.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
-import type { FoundingConfig } from "../../founding/founder-options.ts";
-import type { Route } from "../../outside/http.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
 import { defaultSocketPath } from "../../supervisor/state-directory.ts";
+import type { Route } from "../../system/http.ts";
 import { buildBackupTool } from "../backup/backup-config.ts";
-import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
-import { buildKubernetes, type KubernetesConfig } from "../kubernetes/kubernetes-config.ts";
-import { buildFounding } from "../members/founding-config.ts";
-import { buildNotify, type NotifyConfig } from "../monitoring/notify-config.ts";
 import {
   buildCertificateFiles,
   buildOwnTls,
   type CertificateFiles,
   type OwnTlsConfig,
-} from "../own-tls/config.ts";
+} from "../custom-tls/config.ts";
+import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
+import { buildKubernetes, type KubernetesConfig } from "../kubernetes/kubernetes-config.ts";
+import { buildFounding } from "../members/founding-config.ts";
+import { buildNotify, type NotifyConfig } from "../monitoring/notify-config.ts";
 import { buildFirstMode, buildPooler } from "../pooler/pooler-config.ts";
 import { findKeyLine, hintFor } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";

@@ -3,8 +3,6 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { toolFor } from "../../cluster/backup/archive-setting.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
-import { runBlocking, serverEnvironment } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
 import {
   backupsInInfo,
   infoCommand,
@@ -13,6 +11,8 @@ import {
   StanzaMissing,
   whyNoBackups,
 } from "../../postgres/backup/pgbackrest.ts";
+import { runBlocking, serverEnvironment } from "../../system/program.ts";
+import { asSystemUser } from "../../system/system-user.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { keptParameters } from "./archive.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";

@@ -9,18 +9,18 @@ import type { Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { NO_OWN_TLS } from "../../cluster/identity/own-tls.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
 import { readMarker, storePaths } from "../../store/marker.ts";
 import { readStoreKey, storeKeyPathOf } from "../../store/store-key.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../../system/program.ts";
+import { asSystemUser } from "../../system/system-user.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
+import type { CertificateFiles, OwnTlsConfig } from "../custom-tls/config.ts";
+import { readClients, readShown } from "../custom-tls/files.ts";
 import { readPair } from "../identity/own-certificate.ts";
 import { readMemberTls } from "../members/member-files.ts";
 import { hookUserOf } from "../monitoring/event-hook.ts";
 import type { WebhookConfig } from "../monitoring/notify-config.ts";
 import { readWebhookFiles } from "../monitoring/webhook.ts";
-import type { CertificateFiles, OwnTlsConfig } from "../own-tls/config.ts";
-import { readClients, readShown } from "../own-tls/files.ts";
 
 const DAY_MS = 86_400_000;
 /** How long before its expiry a certificate is mentioned. */

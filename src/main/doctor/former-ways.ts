@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { openWays, unknownUnits } from "../../cluster/takeover/former-starts.ts";
+import { openWays, unknownUnits } from "../../cluster/adopt/former-starts.ts";
+import { guardFileOf, isDataGuarded, ownGuardFileOf } from "../../postgres/adopt/start-guard.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { guardFileOf, isDataGuarded, ownGuardFileOf } from "../../postgres/takeover/start-guard.ts";
-import { findFormerWays } from "../../supervisor/former/closing.ts";
-import { debiansReach } from "../../supervisor/former/debians-reach.ts";
+import { findFormerWays } from "../../supervisor/former-service/closing.ts";
+import { debiansReach } from "../../supervisor/former-service/debians-reach.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config/config.ts";
 

@@ -2,14 +2,14 @@ import { lookup } from "node:dns/promises";
 import { BESIDE_PATRONI } from "../../api/server/listen-api.ts";
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
+import { allPostgresIn, directoryId } from "../../system/own-processes.ts";
+import { awaitsHealthPort, isPatronisHost } from "../adopt/patronis-port.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
 import { socketNow } from "../members/server-place.ts";
 import { systemClock } from "../process/system-clock.ts";
 import { tryPort } from "../process/try-port.ts";
 import { sharedPorts } from "../status/shared-ports.ts";
-import { awaitsHealthPort, isPatronisHost } from "../takeover/patronis-port.ts";
 
 /** Whether the member and its PostgreSQL could listen where they are told to. */
 export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {

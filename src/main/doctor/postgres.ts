@@ -2,16 +2,16 @@ import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { MAKE_ROOM } from "../../cluster/adopt/make-room.ts";
 import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.ts";
-import { MAKE_ROOM } from "../../cluster/takeover/make-room.ts";
 import { mountPointsUnder } from "../../disk/mount-point.ts";
-import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
-import { runBlocking } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { nearestExisting } from "../../supervisor/parameters/machine.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
+import { allPostgresIn, directoryId } from "../../system/own-processes.ts";
+import { runBlocking } from "../../system/program.ts";
+import { asSystemUser } from "../../system/system-user.ts";
 import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 
 /** A storage on the network may hang. */

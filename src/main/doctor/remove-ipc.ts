@@ -6,8 +6,8 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { findUser } from "../../outside/system-user.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
+import { findUser } from "../../system/system-user.ts";
 import type { PostgresConfig } from "../config/config.ts";
 
 /** The first that has a file of some name hides the others'. */

@@ -1,9 +1,9 @@
 /** Checks the spec file as the member will read it: its form, this cluster's block, and the files of its secrets. */
 import { statSync } from "node:fs";
+import type { SitePlan } from "../../bootstrap/founder-options.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import type { SitePlan } from "../../founding/founder-options.ts";
-import { BRIEF_MS_MAX, runBlocking } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../../system/program.ts";
+import { asSystemUser } from "../../system/system-user.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { readPlan } from "../members/read-plan.ts";
 

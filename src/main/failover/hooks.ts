@@ -19,7 +19,7 @@ import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster
 import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import { runAsUser } from "../../outside/system-user.ts";
+import { runAsUser } from "../../system/system-user.ts";
 import type { HooksConfig } from "../config/config.ts";
 
 export interface HooksOptions {

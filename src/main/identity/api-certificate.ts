@@ -1,10 +1,10 @@
 /** The certificates that the API uses. */
 import type { TlsMaterial } from "../../api/server/listen-api.ts";
 import { selfSigned } from "../../peer/certificates.ts";
+import type { CertificateFiles } from "../custom-tls/config.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
 import { type MemberTls, readMemberTls } from "../members/member-files.ts";
 import { hostsOf } from "../members/membership.ts";
-import type { CertificateFiles } from "../own-tls/config.ts";
 import { type OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
 
 /** The owner's certificate, and the member's own for joining hosts, which trust only the cluster's CA. */

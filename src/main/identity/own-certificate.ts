@@ -3,7 +3,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import type { CertificateFiles } from "../own-tls/config.ts";
+import type { CertificateFiles } from "../custom-tls/config.ts";
 
 /** A certificate and a key that fit. */
 export interface OwnCertificate {

@@ -1,7 +1,7 @@
 /** Tells Helm's hook what has become of the chart's spec, while the cluster has no data. */
 import { noteVerdict } from "../../agent/kubernetes/wanted-secret.ts";
 import type { Result } from "../../base/result.ts";
-import type { SitePlan } from "../../founding/founder-options.ts";
+import type { SitePlan } from "../../bootstrap/founder-options.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 

@@ -1,7 +1,7 @@
 /** Empty pods form no cluster behind a Service that has had one: its data may be in a pod that starts later. */
 
 import { forgetCommand, readSlice } from "../../agent/kubernetes/slice-object.ts";
-import type { Hold } from "../../founding/founder-options.ts";
+import type { Hold } from "../../bootstrap/founder-options.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 

@@ -7,7 +7,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { jsonObjectIn } from "../../base/nesting.ts";
 import { err, ok } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
-import { http } from "../../outside/http.ts";
+import { http } from "../../system/http.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
 const COLLECTIONS = {

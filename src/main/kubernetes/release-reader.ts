@@ -11,7 +11,7 @@ import {
 import { namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
 import type { PodView, RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
 import type { SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
-import { http } from "../../outside/http.ts";
+import { http } from "../../system/http.ts";
 import { formatHostPort } from "../config/host-port.ts";
 
 /** The fields that are read. */

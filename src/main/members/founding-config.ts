@@ -1,5 +1,5 @@
 /** `init` and `[cluster]` of the host's file. */
-import type { FoundingConfig } from "../../founding/founder-options.ts";
+import type { FoundingConfig } from "../../bootstrap/founder-options.ts";
 import type { Keys } from "../config/config-keys.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
 

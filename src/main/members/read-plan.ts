@@ -8,11 +8,11 @@ import { SPEC_FORM } from "../../api/spec/spec-form.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import type { PlanPart, SitePlan } from "../../bootstrap/founder-options.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";
 import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
-import type { PlanPart, SitePlan } from "../../founding/founder-options.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 

@@ -2,7 +2,6 @@
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { HostToEnd, ShutdownOutcome, ShutdownRequest } from "../../cli/client/ports.ts";
-import { directoryId, postgresIn, signalOwn } from "../../outside/own-processes.ts";
 import { hasShutDown } from "../../postgres/control-data.ts";
 import { PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
 import { findServer } from "../../supervisor/postmaster.ts";
@@ -10,6 +9,7 @@ import { processState } from "../../supervisor/process/process-table.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
+import { directoryId, postgresIn, signalOwn } from "../../system/own-processes.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { systemClock as clock } from "../process/system-clock.ts";
 import { shutdownSignal } from "../this-process.ts";

@@ -1,7 +1,7 @@
 /** Looks into the storage for backups, while this host belongs to no cluster. */
 import { messageOf } from "../../base/message-of.ts";
+import type { StoragePlaces } from "../../bootstrap/former-cluster.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
-import type { StoragePlaces } from "../../founding/former-cluster.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { findFormerData } from "../../supervisor/backup/former-data.ts";
 import { ask } from "../../supervisor/socket/ask.ts";

@@ -8,12 +8,12 @@ import type { MemberPlace, SurvivingWal } from "../../cli/members/recover-ports.
 import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { FencingState } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
 import { identifierOf, isStandby, majorOfData } from "../../postgres/data-directory.ts";
 import { readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";
 import { defaultSocketPath, type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
+import { allPostgresIn, directoryId } from "../../system/own-processes.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 
 export interface SurvivingData {

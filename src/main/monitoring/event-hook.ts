@@ -1,7 +1,7 @@
 /** Runs the hook `on-event` for a notification. */
 
 import { type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
-import { runAsUser } from "../../outside/system-user.ts";
+import { runAsUser } from "../../system/system-user.ts";
 import type { EventHookConfig } from "./notify-config.ts";
 
 const TOLD_CHARACTERS = 300;

@@ -7,7 +7,7 @@ import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
-import { http } from "../../outside/http.ts";
+import { http } from "../../system/http.ts";
 import type { WebhookConfig } from "./notify-config.ts";
 
 const TIMEOUT_MS = 10_000;

@@ -6,9 +6,9 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { tryLock } from "../../supervisor/process/libc.ts";
 import { isSameProcess, processStartTicks } from "../../supervisor/process/process-table.ts";
+import { type StartedProcess, signalProcess } from "../../system/own-processes.ts";
 
 export interface DataLockOptions {
   readonly dataDir: string;

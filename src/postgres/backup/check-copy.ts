@@ -11,7 +11,7 @@ import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
-import { type ProgramFailure, type ProgramOptions, runProgram } from "../../outside/program.ts";
+import { type ProgramFailure, type ProgramOptions, runProgram } from "../../system/program.ts";
 import { type PsqlResult, psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
 import { FaultFound, isChangedFile, isDamage } from "./fault-found.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../base/lsn.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { runProgram } from "../../outside/program.ts";
+import { runProgram } from "../../system/program.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
 import { recordBefore } from "../wal/replay-end.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";

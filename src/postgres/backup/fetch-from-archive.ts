@@ -1,4 +1,4 @@
-import { type ProgramResult, runProgram, serverEnvironment } from "../../outside/program.ts";
+import { type ProgramResult, runProgram, serverEnvironment } from "../../system/program.ts";
 
 export interface ArchiveFetch {
   readonly dataDirectory: string;

@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
-import { type JobProgram, runProgram } from "../../outside/program.ts";
+import { type JobProgram, runProgram } from "../../system/program.ts";
 import { type CopyProgress, parseCopyProgress } from "../replication/clone.ts";
 import { mappingOption } from "../tablespaces.ts";
 import { encloseTablespaces, type Locations, TABLESPACES } from "./backup-tablespaces.ts";

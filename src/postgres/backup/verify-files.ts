@@ -1,6 +1,6 @@
 /** Compares the files of a copy with the manifest of `pg_basebackup`, before recovery changes them. */
 import { join } from "node:path";
-import { type ProgramOptions, runProgram } from "../../outside/program.ts";
+import { type ProgramOptions, runProgram } from "../../system/program.ts";
 
 export interface Verification extends Pick<ProgramOptions, "isBackground" | "onStarted" | "onErrorLine"> {
   readonly signal: AbortSignal;

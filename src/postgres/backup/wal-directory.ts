@@ -7,7 +7,7 @@ import { positionInName } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { askProgram } from "../../outside/program.ts";
+import { askProgram } from "../../system/program.ts";
 
 /** The program that unpacks each ending. */
 const UNPACKERS: Readonly<Record<string, string>> = {

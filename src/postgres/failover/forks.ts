@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Fork, ForkTransaction } from "../../cluster/failover/fork.ts";
-import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../system/program.ts";
 import { hasPageAt, parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
 const TRANSACTIONS_TOLD_MAX = 1_000;

@@ -2,8 +2,8 @@
 import { copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import { BRIEF_MS_MAX, type ProgramResult, runProgram } from "../../outside/program.ts";
-import type { Limit } from "../../outside/program-limit.ts";
+import { BRIEF_MS_MAX, type ProgramResult, runProgram } from "../../system/program.ts";
+import type { Limit } from "../../system/program-limit.ts";
 
 /** The subdirectories of a data directory except `pg_wal`. Without that one a start ends at this point. */
 const DIRECTORIES = [

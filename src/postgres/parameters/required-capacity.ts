@@ -7,7 +7,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { decodesOnDemand } from "../../cluster/replication/logical-slots.ts";
-import { askProgram } from "../../outside/program.ts";
+import { askProgram } from "../../system/program.ts";
 
 /** The least value of a parameter. */
 export interface Requirement {

@@ -13,8 +13,8 @@ import {
   type StandbyLimit,
   WAL_SENDERS_MIN,
 } from "../../cluster/parameters/parameter-rules.ts";
-import { askProgram } from "../../outside/program.ts";
-import { withoutGuard } from "../takeover/start-guard.ts";
+import { askProgram } from "../../system/program.ts";
+import { withoutGuard } from "../adopt/start-guard.ts";
 
 /** The minimum values, by the control file. */
 export type StandbyLimits = Readonly<Record<StandbyLimit, number>>;

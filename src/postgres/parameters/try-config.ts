@@ -18,7 +18,7 @@ import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { type ProgramFailure, runProgram } from "../../outside/program.ts";
+import { type ProgramFailure, runProgram } from "../../system/program.ts";
 import { withoutQuoted } from "../backup/log-without-keys.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 import { hasReachedData, layOutWithoutWal, withAnyData } from "./dry-start.ts";

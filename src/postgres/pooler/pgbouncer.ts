@@ -1,6 +1,6 @@
 /** Finds PgBouncer's program, and says whether it will do. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { runProgram } from "../../outside/program.ts";
+import { runProgram } from "../../system/program.ts";
 
 /** It has `KILL_CLIENT`, and `auth_dbname` and prepared statements since a little earlier. */
 const OLDEST = [1, 24] as const;

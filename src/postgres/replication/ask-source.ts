@@ -1,5 +1,5 @@
 import { err, ok, type Result } from "../../base/result.ts";
-import { BRIEF_MS_MAX } from "../../outside/program.ts";
+import { BRIEF_MS_MAX } from "../../system/program.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 

@@ -2,7 +2,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type JobProgram, type ProgramFailure, runProgram } from "../../outside/program.ts";
+import { type JobProgram, type ProgramFailure, runProgram } from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
 import { mappingOption } from "../tablespaces.ts";

@@ -12,7 +12,7 @@ import {
   type ProgramFailure,
   type ProgramOutput,
   runProgram,
-} from "../../outside/program.ts";
+} from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import { countWritten } from "../wal/wal-pages.ts";
 import { openIfThere, segmentsFrom, type WalForm, type WalSegment } from "../wal/wal-segments.ts";

@@ -6,13 +6,13 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { CARRIED_SETTINGS } from "../../cluster/site/source-facts.ts";
-import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../system/program.ts";
+import { replaceKeeping } from "../adopt/base-file.ts";
 import { controlOf } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
 import { SEGMENT_MB_MAX } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
-import { replaceKeeping } from "../takeover/base-file.ts";
 import { askAsStandby } from "./guest-psql.ts";
 
 const BASE_FILE = "postgresql.conf";

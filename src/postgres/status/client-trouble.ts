@@ -1,7 +1,7 @@
 /** Asks a primary whose disk is in trouble how its clients fare. */
 import type postgres from "postgres";
 import type { ClientTrouble } from "../../cluster/probed-server.ts";
-import { childIdsOf, processStat, readProcess } from "../../outside/own-processes.ts";
+import { childIdsOf, processStat, readProcess } from "../../system/own-processes.ts";
 import { OWN_NAME } from "../own-session.ts";
 
 /**

@@ -3,7 +3,7 @@
  * falls asleep. So while the count stands since a login that worked, nobody has been kept out.
  */
 import type { Clock } from "../../base/clock.ts";
-import { readProcess } from "../../outside/own-processes.ts";
+import { readProcess } from "../../system/own-processes.ts";
 
 /** By then the session of the member's own login has ended, and the postmaster has reaped it. */
 const REAPED_MS = 100;

@@ -10,7 +10,6 @@ import {
   type StanzaStep,
 } from "../../cluster/backup/backup-tool.ts";
 import { stateFileName } from "../../cluster/backup/state-keys.ts";
-import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import {
   ANNOTATION,
   backupsInInfo,
@@ -31,6 +30,7 @@ import {
   withoutHeaders,
 } from "../../postgres/backup/pgbackrest.ts";
 import { linksOf } from "../../postgres/tablespaces.ts";
+import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { jobProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-room.ts";

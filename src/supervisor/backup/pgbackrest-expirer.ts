@@ -3,8 +3,8 @@
 import { positionInName } from "../../base/wal-names.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
-import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
+import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { jobProgram } from "../process/left-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";

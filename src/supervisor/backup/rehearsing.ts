@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { LookBackReport } from "../../cluster/backup/look-back.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
-import { rehearsalDirectoryName } from "../../outside/own-processes.ts";
+import { rehearsalDirectoryName } from "../../system/own-processes.ts";
 import { type HostJob, INTERRUPTED } from "../host-jobs.ts";
 import { JOBS } from "../job-kinds.ts";
 import { unavailable } from "../socket/refused.ts";

@@ -6,7 +6,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { bytesIn, freeBytesIn } from "../../disk/room.ts";
-import { askProgram, runProgram } from "../../outside/program.ts";
+import { askProgram, runProgram } from "../../system/program.ts";
 import type { Parts } from "../parts.ts";
 import { jobProgram } from "../process/left-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";

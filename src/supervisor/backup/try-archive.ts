@@ -2,8 +2,6 @@ import { access, constants, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { readProcess } from "../../outside/own-processes.ts";
-import { runProgram } from "../../outside/program.ts";
 import {
   foreignSegmentIn,
   INCOMING,
@@ -11,6 +9,8 @@ import {
   markArchive,
   unmarkArchive,
 } from "../../postgres/backup/directory-archive.ts";
+import { readProcess } from "../../system/own-processes.ts";
+import { runProgram } from "../../system/program.ts";
 import { readPidFile } from "../postmaster.ts";
 import { SHELL_PATH } from "../process/own-program.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";

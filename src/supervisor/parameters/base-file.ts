@@ -10,9 +10,9 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { askProgram } from "../../outside/program.ts";
 import { readFlatConfig } from "../../postgres/parameters/flat-config.ts";
 import { saidOf } from "../../postgres/parameters/try-config.ts";
+import { askProgram } from "../../system/program.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface BaseFileOptions {

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { askProgram } from "../../outside/program.ts";
+import { askProgram } from "../../system/program.ts";
 import type { Parts } from "../parts.ts";
 
 const BLOCK_BYTES = 8 * 1024;

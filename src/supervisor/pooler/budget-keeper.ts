@@ -12,7 +12,6 @@ import {
   type Share,
   shareBudget,
 } from "../../cluster/pooler/share-budget.ts";
-import type { StartedProcess } from "../../outside/own-processes.ts";
 import {
   GATE_OPEN,
   type PoolLimits,
@@ -20,6 +19,7 @@ import {
   sizeInFile,
   UNLIMITED,
 } from "../../postgres/pooler/pool-limits.ts";
+import type { StartedProcess } from "../../system/own-processes.ts";
 import { DeadMan } from "./dead-man.ts";
 import type { PoolerConsole, PoolLoad } from "./pooler-console.ts";
 import { ServerCount } from "./server-count.ts";

@@ -1,6 +1,6 @@
 /** A shell that undoes what a supervisor has done to PgBouncer, if that supervisor dies or hangs. */
-import { childOf, killGroup, type StartedProcess } from "../../outside/own-processes.ts";
-import { startDaemon } from "../../outside/program.ts";
+import { childOf, killGroup, type StartedProcess } from "../../system/own-processes.ts";
+import { startDaemon } from "../../system/program.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 /**

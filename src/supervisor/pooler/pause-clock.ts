@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
-import type { StartedProcess } from "../../outside/own-processes.ts";
+import type { StartedProcess } from "../../system/own-processes.ts";
 import { DeadMan } from "./dead-man.ts";
 
 const REMEMBERED_MAX = 16;

@@ -14,9 +14,9 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { trustIdOf } from "../../cluster/pooler/server-trust.ts";
-import { signalProcess } from "../../outside/own-processes.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import { loginEnvironment } from "../../postgres/pooler/render-pooler.ts";
+import { signalProcess } from "../../system/own-processes.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";

@@ -3,6 +3,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readFileSync } from "node:
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
+import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import {
   childOf,
   directoryId,
@@ -10,9 +11,8 @@ import {
   readProcess,
   type StartedProcess,
   signalProcess,
-} from "../../outside/own-processes.ts";
-import { giveOrdinaryPriority, programEnvironment, startDaemon } from "../../outside/program.ts";
-import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
+} from "../../system/own-processes.ts";
+import { giveOrdinaryPriority, programEnvironment, startDaemon } from "../../system/program.ts";
 import { onProcessEnd } from "../process/process-end.ts";
 import { isSameProcess } from "../process/process-table.ts";
 

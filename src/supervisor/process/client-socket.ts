@@ -1,6 +1,6 @@
 /** The TCP connection of one of PostgreSQL's processes, as the kernel has it. It takes no session and no disk. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { isGoneOrHidden } from "../../outside/own-processes.ts";
+import { isGoneOrHidden } from "../../system/own-processes.ts";
 import { endConnectionOf, keepOpen } from "./libc.ts";
 
 export interface ClientSocket {

@@ -5,7 +5,7 @@
  * change of a shutdown does not sleep. It opens the last WAL segment and reads one page of it, again and again, until the consumer confirms.
  */
 import { statSync } from "node:fs";
-import { readProcess } from "../../outside/own-processes.ts";
+import { readProcess } from "../../system/own-processes.ts";
 import { keepConnectionsOf, openFilesOf } from "./client-socket.ts";
 import { counter } from "./headway-watch.ts";
 

@@ -11,7 +11,7 @@ import {
   postgresChildrenOf,
   postgresIn,
   signalOwn,
-} from "../../outside/own-processes.ts";
+} from "../../system/own-processes.ts";
 import { clientSocketOf } from "./client-socket.ts";
 import { ConsumerWatch } from "./consumer-watch.ts";
 import { bytesMovedBy, type HeadwayWatch, WORKER_TITLES } from "./headway-watch.ts";

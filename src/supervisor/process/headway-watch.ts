@@ -4,7 +4,7 @@
  */
 import type { DiskStatus } from "../../cluster/observation.ts";
 import type { WatchedWork } from "../../cluster/status/headway.ts";
-import { type OwnProcess, postgresChildrenOf, readProcess } from "../../outside/own-processes.ts";
+import { type OwnProcess, postgresChildrenOf, readProcess } from "../../system/own-processes.ts";
 import { isSameProcess, processTitle } from "./process-table.ts";
 
 /** Also with `update_process_title = off`. A session's title has its role, database and client in that place. */

@@ -13,8 +13,8 @@ import {
   killGroup,
   type StartedProcess,
   signalOwn,
-} from "../../outside/own-processes.ts";
-import type { JobProgram } from "../../outside/program.ts";
+} from "../../system/own-processes.ts";
+import type { JobProgram } from "../../system/program.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 
 /** The program works in the directory of `file`, which names it. */

@@ -3,7 +3,7 @@ import { userInfo } from "node:os";
 import type { Clock } from "../../base/clock.ts";
 import { LENT_KEY_VARIABLE } from "../../base/lent-key.ts";
 import type { Log } from "../../base/log.ts";
-import type { StartedProcess } from "../../outside/own-processes.ts";
+import type { StartedProcess } from "../../system/own-processes.ts";
 import { onProcessEnd } from "./process-end.ts";
 import { isSameProcess, killProcess, mainThreadOf } from "./process-table.ts";
 

@@ -1,5 +1,5 @@
 /** Waits for the end of a process that is not our child. */
-import type { StartedProcess } from "../../outside/own-processes.ts";
+import type { StartedProcess } from "../../system/own-processes.ts";
 import { openProcess } from "./libc.ts";
 import { isSameProcess } from "./process-table.ts";
 

@@ -5,7 +5,7 @@ import {
   type StartedProcess,
   signalProcess,
   startTicksIn,
-} from "../../outside/own-processes.ts";
+} from "../../system/own-processes.ts";
 
 /** Reads processes from `/proc`. A process that ends meanwhile counts as missing. */
 

@@ -12,8 +12,8 @@ import {
   runBlocking,
   startDaemon,
   variablesOf,
-} from "../../outside/program.ts";
-import { type SystemUser, systemUser, withRights } from "../../outside/system-user.ts";
+} from "../../system/program.ts";
+import { type SystemUser, systemUser, withRights } from "../../system/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
 import { ENVIRONMENT_ID_VARIABLE, environmentId } from "./started-with.ts";

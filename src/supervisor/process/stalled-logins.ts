@@ -2,7 +2,7 @@
  * Ends connections that do not finish their login. The postmaster limits the number of all its children together, so a few hundred such
  * connections keep a standby out although WAL senders are free. `pg_stat_activity` does not show them.
  */
-import { type OwnProcess, postgresChildrenOf, readProcess, signalOwn } from "../../outside/own-processes.ts";
+import { type OwnProcess, postgresChildrenOf, readProcess, signalOwn } from "../../system/own-processes.ts";
 import { hostUptimeMs } from "./libc.ts";
 import { processTitle, TICK_MS } from "./process-table.ts";
 

@@ -1,5 +1,5 @@
 import { closeSync, openSync } from "node:fs";
-import { startDaemon } from "../../outside/program.ts";
+import { startDaemon } from "../../system/program.ts";
 import { STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
 
 /** Starts the next member like the previous one. It continues when this process ends. */

@@ -1,6 +1,6 @@
 /** The settings that a supervisor reads only at its start. A member that wants others replaces it (`successor.ts`). */
 import { createHash } from "node:crypto";
-import type { Environment } from "../../outside/program.ts";
+import type { Environment } from "../../system/program.ts";
 import type { WatchdogMode } from "../failover/watchdog.ts";
 
 export interface StartedWith {

@@ -12,7 +12,6 @@ import { messageOf } from "../../base/message-of.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { bytesIn } from "../../disk/room.ts";
-import { runProgram } from "../../outside/program.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
@@ -24,6 +23,7 @@ import type { PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { type CopyProgress, parseCopyProgress } from "../../postgres/replication/clone.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
+import { runProgram } from "../../system/program.ts";
 import {
   CommandFailed,
   type CopyOptions,

@@ -7,7 +7,6 @@ import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { AWAITS_CHECKPOINT } from "../../cluster/replication/copies.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
-import type { JobProgram } from "../../outside/program.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
@@ -17,6 +16,7 @@ import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/repl
 import { inMemberDatabase } from "../../postgres/site/guest-psql.ts";
 import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
 import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
+import type { JobProgram } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewData, withNewest, withWal } from "../failover/fencing-state.ts";
 import type { HostJob } from "../host-jobs.ts";

@@ -1,12 +1,12 @@
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { JobProgram, ProgramFailure } from "../../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { syncData } from "../../postgres/file-system-sync.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
 import { mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
 import { keepOwnFiles } from "../../postgres/site/source-files.ts";
+import type { JobProgram, ProgramFailure } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
 import type { SpareWal } from "../failover/spare-wal.ts";

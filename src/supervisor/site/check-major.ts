@@ -1,9 +1,9 @@
 /** What a host needs whose site is to copy another major from the one that it follows. */
 import { messageOf } from "../../base/message-of.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
-import { surveyServer } from "../../postgres/major/survey-server.ts";
-import { beginArchive } from "../major/check-archive.ts";
-import { serverOf } from "../major/upgrade-job.ts";
+import { surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
+import { beginArchive } from "../major-upgrade/check-archive.ts";
+import { serverOf } from "../major-upgrade/upgrade-job.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";

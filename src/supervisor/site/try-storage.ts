@@ -12,7 +12,6 @@ import { type ArchivePlace, archivePlaceOf, firstProgramOf } from "../../cluster
 import type { StorageTrial, Verdict } from "../../cluster/site/trials.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { foreignSegmentAmong } from "../../postgres/backup/directory-archive.ts";
 import {
   areEncrypted,
@@ -22,6 +21,7 @@ import {
   stanzasInInfo,
   withoutHeaders,
 } from "../../postgres/backup/pgbackrest.ts";
+import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { requireMounted } from "../backup/backup-mount.ts";
 import { whyUnable } from "../backup/pgbackrest-driver.ts";
 import { pathOfServer, whyNoArchiveIn } from "../backup/try-archive.ts";

@@ -1,5 +1,7 @@
 /** Every message to the supervisor, by the `kind` of its line. `cluster/messages/message.ts` explains the form. */
 
+import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
+import type { HostFacts } from "../../cluster/adopt/host.ts";
 import type {
   ArchiveAnswer,
   InheritedFile,
@@ -17,8 +19,8 @@ import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import { trusted } from "../../cluster/host-call.ts";
 import { ADVANCING_MS, MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
-import type { PiecePlace } from "../../cluster/major/calls.ts";
-import { UPGRADE_STEPS } from "../../cluster/major/major-upgrade.ts";
+import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
+import { UPGRADE_STEPS } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { Ending } from "../../cluster/members/ending.ts";
 import {
   accessLines,
@@ -59,8 +61,6 @@ import type { Likeness } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceFacts, type SourceLook } from "../../cluster/site/source-facts.ts";
 import { type StorageTrial, TRIAL_STEPS } from "../../cluster/site/trials.ts";
 import { WATCHED_WORK } from "../../cluster/status/headway.ts";
-import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
-import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,

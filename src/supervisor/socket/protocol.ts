@@ -1,10 +1,12 @@
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
+import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
+import type { OpenWay } from "../../cluster/adopt/former-starts.ts";
 import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
-import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { ServerPlace, Upstream } from "../../cluster/managed-settings.ts";
 import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
 import type {
@@ -24,8 +26,6 @@ import type { Headway } from "../../cluster/status/headway.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { AlteredValues } from "../../cluster/status/start-failure.ts";
-import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
-import type { OpenWay } from "../../cluster/takeover/former-starts.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
 import type { StartedWith } from "../process/started-with.ts";
 import { MESSAGES, type MessageKind } from "./messages.ts";

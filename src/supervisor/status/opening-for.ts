@@ -1,4 +1,4 @@
-import { systemUser } from "../../outside/system-user.ts";
+import { systemUser } from "../../system/system-user.ts";
 import { createAs } from "../process/libc.ts";
 
 /**

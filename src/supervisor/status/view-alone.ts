@@ -1,10 +1,10 @@
 import type { Epoch } from "../../base/ids.ts";
+import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
 import type { ClosedFor } from "../../cluster/pooler/listening.ts";
 import type { PoolerState } from "../../cluster/pooler/pooler.ts";
 import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 
 /** What the supervisor knows without its member. */
 export interface KnownAlone {

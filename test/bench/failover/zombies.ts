@@ -5,7 +5,7 @@
  */
 import { readdirSync } from "node:fs";
 import type { Clock } from "../../../src/base/clock.ts";
-import { processStat } from "../../../src/outside/own-processes.ts";
+import { processStat } from "../../../src/system/own-processes.ts";
 
 const INIT = 1;
 const LOOK_MS = 100;

@@ -18,7 +18,7 @@ import {
   rehearsedPostgresIn,
   signalOwn,
   signalProcess,
-} from "../../../src/outside/own-processes.ts";
+} from "../../../src/system/own-processes.ts";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";

@@ -9,7 +9,7 @@ import { connect as connectTls } from "node:tls";
 import type { TopologyDocument } from "../../../src/api/failover/policy-documents.ts";
 import type { HbaDocument, HbaExplanationDocument } from "../../../src/api/hba/access-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { ownUser } from "../../../src/outside/system-user.ts";
+import { ownUser } from "../../../src/system/system-user.ts";
 import { describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";

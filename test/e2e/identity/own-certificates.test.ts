@@ -3,13 +3,13 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { Released } from "../../../src/cli/takeover/released.ts";
+import type { Released } from "../../../src/cli/adopt/released.ts";
 import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { runAs } from "../../support/adopt/old-servers.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { CompanyCa, type Issued } from "../../support/identity/company-ca.ts";
 import { ALL_KEYS, logIn, putFile, putFiles, switchTo, whoIs } from "../../support/identity/company-hosts.ts";
-import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -9,7 +9,7 @@ import type { HbaDocument } from "../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import type { Scope } from "../../../src/cluster/identity/identity.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { ownUser } from "../../../src/outside/system-user.ts";
+import { ownUser } from "../../../src/system/system-user.ts";
 import {
   describeLife,
   makeCluster,

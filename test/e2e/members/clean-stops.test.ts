@@ -4,8 +4,8 @@ import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { runAs } from "../../support/adopt/old-servers.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
-import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 

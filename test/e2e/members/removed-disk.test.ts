@@ -2,10 +2,10 @@
 import { expect } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Released } from "../../../src/cli/takeover/released.ts";
+import type { Released } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { runAs } from "../../support/adopt/old-servers.ts";
 import { describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
-import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { makeCluster } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
-import { installedBesideNewest } from "../../support/major/upgraded-life.ts";
+import { installedBesideNewest } from "../../support/major-upgrade/upgraded-life.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { RELEASE_0_4_0, whyNoHistory } from "../../support/releases/releases.ts";
 import {

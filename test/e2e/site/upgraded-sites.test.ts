@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { makeOwned } from "../../support/backup/backup-tools.ts";
 import { describeStory } from "../../support/cluster-story.ts";
-import { NEWEST } from "../../support/major/upgraded-life.ts";
+import { NEWEST } from "../../support/major-upgrade/upgraded-life.ts";
 import {
   FROM,
   link,

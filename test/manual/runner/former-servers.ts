@@ -1,7 +1,7 @@
 /** What runs on the hosts before guacamole comes, and the steps that every takeover begins with. */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ExistingServerDocument } from "../../../src/api/takeover/existing-server-documents.ts";
+import type { ExistingServerDocument } from "../../../src/api/adopt/existing-server-documents.ts";
 import type { LedgerServer } from "../../../src/postgres/ledger-writer.ts";
 import { LOGIN } from "../../support/cluster-story.ts";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";

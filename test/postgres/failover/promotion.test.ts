@@ -3,13 +3,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import type { TimelineEpoch } from "../../../src/cluster/failover/timelines.ts";
-import {
-  allPostgresIn,
-  directoryId,
-  type OwnProcess,
-  signalOwn,
-} from "../../../src/outside/own-processes.ts";
 import { processTitle } from "../../../src/supervisor/process/process-table.ts";
+import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../../src/system/own-processes.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";

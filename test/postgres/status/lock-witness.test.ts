@@ -1,9 +1,9 @@
 /** What the probe makes of a primary whose catalogs are locked. */
 import { expect, test } from "bun:test";
-import { childOf, childrenOf } from "../../../src/outside/own-processes.ts";
 import { openSession } from "../../../src/postgres/own-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import { parentOf } from "../../../src/supervisor/process/process-table.ts";
+import { childOf, childrenOf } from "../../../src/system/own-processes.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";

@@ -110,7 +110,7 @@ export class Invariants {
     for (const host of this.#world.hosts) {
       const { postgres, isUp, name } = host;
       if (!isUp || postgres.isFrozen || postgres.kind !== "primary") continue;
-      // A rollback has given up its major, with all commits. `../major/ledger.ts` sees to it that it ends in time.
+      // A rollback has given up its major, with all commits. `../major-upgrade/ledger.ts` sees to it that it ends in time.
       if (this.#world.latest.formerSystems?.includes(postgres.system) === true) continue;
       const end = postgres.acknowledgedUpTo();
       this.#forgetUnseen(host, end);

@@ -1,10 +1,14 @@
 /**
- * A model of a supervisor's part in a major upgrade (`supervisor/major/upgrading.ts`). The new data has the records of the old, and one more
+ * A model of a supervisor's part in a major upgrade (`supervisor/major-upgrade/upgrading.ts`). The new data has the records of the old, and one more
  * that all hosts share. The record of the step, and the new data, are on the disk.
  */
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { holdsData, type UpgradeReport, type UpgradeStep } from "../../../src/cluster/major/major-upgrade.ts";
+import {
+  holdsData,
+  type UpgradeReport,
+  type UpgradeStep,
+} from "../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { Action } from "../../../src/decision/plan.ts";
 import { withNewData, withPledge, withWal } from "../../../src/supervisor/failover/fencing-state.ts";
 import type {
@@ -173,7 +177,7 @@ export class ModelUpgrading {
     };
   }
 
-  /** As `agent/major/feed-upgrade.ts`, with one piece. */
+  /** As `agent/major-upgrade/feed-upgrade.ts`, with one piece. */
   feed(
     process: MemberProcess,
     { operationId, primaryId }: Extract<Action, { kind: "feed-upgrade" }>,

@@ -56,7 +56,7 @@ const REPLAY_PACE = 6;
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
- * `major`: it changes to another major of PostgreSQL (`test/simulation/major`). `shut`: long transactions keep sessions out of standbys.
+ * `major`: it changes to another major of PostgreSQL (`test/simulation/major-upgrade`). `shut`: long transactions keep sessions out of standbys.
  * `kept`: servers keep little WAL unless their members raise that, and slots have horizons. `clean-stops`: hosts are shut down in order.
  */
 export type Theme =

@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { mountPointsUnder } from "../../../src/disk/mount-point.ts";
-import { readProcess } from "../../../src/outside/own-processes.ts";
+import { readProcess } from "../../../src/system/own-processes.ts";
 import { isEnclosed } from "../runner/enclosure.ts";
 import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";

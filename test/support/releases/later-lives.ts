@@ -2,7 +2,7 @@
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../src/cluster/applied.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import type { UpgradeAdvance } from "../../../src/cluster/major/upgrade-changes.ts";
+import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { NO_STANDING, type SiteReport } from "../../../src/cluster/site/link.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";

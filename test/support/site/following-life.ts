@@ -5,9 +5,9 @@ import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
+import { PlainServers } from "../adopt/plain-servers.ts";
 import { ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { LOGIN } from "../cluster-story.ts";
-import { PlainServers } from "../takeover/plain-servers.ts";
 import type { Run } from "../tested-binary.ts";
 
 /** With what a password file has to escape. */

@@ -1,7 +1,7 @@
 /** Two linked sites on real servers, of which one is to be upgraded. */
 import { expect } from "bun:test";
 import { makeCluster } from "../cluster-life.ts";
-import { installedBesideNewest, NEWEST } from "../major/upgraded-life.ts";
+import { installedBesideNewest, NEWEST } from "../major-upgrade/upgraded-life.ts";
 import { wording } from "../wording/wording.ts";
 import { type Site, TwoSites } from "./two-sites.ts";
 

@@ -1,7 +1,7 @@
 /** The changes by which one of two linked sites gets a new major, and the other one follows. */
 import { defined } from "../../../src/base/assert.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import type { UpgradeAdvance } from "../../../src/cluster/major/upgrade-changes.ts";
+import type { UpgradeAdvance } from "../../../src/cluster/major-upgrade/upgrade-changes.ts";
 import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { epoch, id, lsn } from "../situation.ts";

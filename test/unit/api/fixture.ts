@@ -14,6 +14,7 @@ import type {
 import type { Log } from "../../../src/base/log.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
+import type { ExistingServer } from "../../../src/cluster/adopt/existing-server.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
@@ -32,10 +33,9 @@ import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts
 import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
-import type { ExistingServer } from "../../../src/cluster/takeover/existing-server.ts";
+import { hostFactsOf } from "../../support/adopt/host-facts.ts";
 import { AnswerCheck } from "../../support/openapi-answers.ts";
 import type { OpenApi } from "../../support/openapi-requests.ts";
-import { hostFactsOf } from "../../support/takeover/host-facts.ts";
 
 /** A member and a cluster as the API sees them, without anything real behind them. */
 

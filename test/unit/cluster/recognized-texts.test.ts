@@ -3,6 +3,7 @@
  * cluster state years later. They read like sentences, but they are formats: to show other words, translate them where they are printed.
  */
 import { expect, test } from "bun:test";
+import { KEPT_AS_IT_IS } from "../../../src/cluster/adopt/existing-data.ts";
 import { completeMessage } from "../../../src/cluster/backup/backup.ts";
 import { placeOfStanza } from "../../../src/cluster/backup/backup-tool.ts";
 import { RESTORED_LOSS } from "../../../src/cluster/backup/restore.ts";
@@ -11,7 +12,6 @@ import { BY_WINDOW } from "../../../src/cluster/members/window.ts";
 import { FROM_BACKUP } from "../../../src/cluster/replication/backup-clone.ts";
 import { AWAITS_CHECKPOINT, AWAITS_FILE_LIST } from "../../../src/cluster/replication/copies.ts";
 import { ENDS_AT_START } from "../../../src/cluster/status/start-failure.ts";
-import { KEPT_AS_IT_IS } from "../../../src/cluster/takeover/existing-data.ts";
 
 test.each([
   [RESTORED_LOSS, "the data was restored to an earlier time"],

@@ -10,7 +10,7 @@ import type { Log } from "../../../src/base/log.ts";
 import type { Result } from "../../../src/base/result.ts";
 import { NO_OWN_TLS, type OwnTls } from "../../../src/cluster/identity/own-tls.ts";
 import { parseMemberConfig } from "../../../src/main/config/config.ts";
-import { readClients, readShown } from "../../../src/main/own-tls/files.ts";
+import { readClients, readShown } from "../../../src/main/custom-tls/files.ts";
 import { renderConninfo } from "../../../src/postgres/conninfo.ts";
 import { memberPasswordOf } from "../../../src/postgres/member-password.ts";
 import { memberFilesOf, TlsFiles } from "../../../src/supervisor/identity/tls-files.ts";

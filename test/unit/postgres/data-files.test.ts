@@ -14,16 +14,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PostgresConfig } from "../../../src/main/config/config.ts";
 import { examineFormerWays } from "../../../src/main/doctor/former-ways.ts";
-import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { makeDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
 import {
   baseFilesOf,
   installBaseFiles,
   replaceKeeping,
   stageBaseFiles,
-} from "../../../src/postgres/takeover/base-file.ts";
-import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/takeover/start-guard.ts";
-import { GuardKeeper } from "../../../src/supervisor/former/guard-keeper.ts";
+} from "../../../src/postgres/adopt/base-file.ts";
+import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/adopt/start-guard.ts";
+import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
+import { makeDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
+import { GuardKeeper } from "../../../src/supervisor/former-service/guard-keeper.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { stateOf } from "../api/fixture.ts";

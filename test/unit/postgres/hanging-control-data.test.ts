@@ -2,8 +2,8 @@ import { expect, jest, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BRIEF_MS_MAX } from "../../../src/outside/program.ts";
 import { readControlData } from "../../../src/postgres/control-data.ts";
+import { BRIEF_MS_MAX } from "../../../src/system/program.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 test("a pg_controldata that hangs gives no verdict on the data, as one that fails does", async () => {

@@ -15,7 +15,7 @@ import {
   readProcess,
   signalOwn,
   signalProcess,
-} from "../../../src/outside/own-processes.ts";
+} from "../../../src/system/own-processes.ts";
 import { untilTrue } from "../../support/until.ts";
 import { wording } from "../../support/wording/wording.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { renderReleasedConf, usualPlaces } from "../../../src/postgres/takeover/released-config.ts";
+import { renderReleasedConf, usualPlaces } from "../../../src/postgres/adopt/released-config.ts";
 
 const SETTINGS: ManagedSettings = {
   memberName: "m1",

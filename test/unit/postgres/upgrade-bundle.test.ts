@@ -16,9 +16,9 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { ControlData } from "../../../src/postgres/control-data.ts";
-import { describeUpgraded, writeBundle } from "../../../src/postgres/major/bundle.ts";
-import { lendEntries, moveEntries, removeLent } from "../../../src/postgres/major/own-entries.ts";
-import { relink } from "../../../src/postgres/major/relink.ts";
+import { describeUpgraded, writeBundle } from "../../../src/postgres/major-upgrade/bundle.ts";
+import { lendEntries, moveEntries, removeLent } from "../../../src/postgres/major-upgrade/own-entries.ts";
+import { relink } from "../../../src/postgres/major-upgrade/relink.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-bundle-"));

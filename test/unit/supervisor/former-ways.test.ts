@@ -13,29 +13,33 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/takeover/former-starts.ts";
-import { planFormerWays } from "../../../src/cluster/takeover/former-ways.ts";
-import { formerOf, giveToDebian, liftGuards } from "../../../src/main/takeover/release-former.ts";
+import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/adopt/former-starts.ts";
+import { planFormerWays } from "../../../src/cluster/adopt/former-ways.ts";
+import { formerOf, giveToDebian, liftGuards } from "../../../src/main/adopt/release-former.ts";
+import { isGuarded } from "../../../src/postgres/adopt/start-guard.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts";
-import { isGuarded } from "../../../src/postgres/takeover/start-guard.ts";
-import { completeClosing, prepareClosing } from "../../../src/supervisor/former/closing.ts";
+import { completeClosing, prepareClosing } from "../../../src/supervisor/former-service/closing.ts";
 import {
   closeConfiguration,
   findConfigurations,
   openStartConf,
   unguardedText,
-} from "../../../src/supervisor/former/configurations.ts";
-import { debiansReach, debiansStamp, keepFromDebian } from "../../../src/supervisor/former/debians-reach.ts";
-import { managerCommandOf, mayManage } from "../../../src/supervisor/former/manager-command.ts";
-import { readSettings } from "../../../src/supervisor/former/others-files.ts";
-import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former/units.ts";
+} from "../../../src/supervisor/former-service/configurations.ts";
+import {
+  debiansReach,
+  debiansStamp,
+  keepFromDebian,
+} from "../../../src/supervisor/former-service/debians-reach.ts";
+import { managerCommandOf, mayManage } from "../../../src/supervisor/former-service/manager-command.ts";
+import { readSettings } from "../../../src/supervisor/former-service/others-files.ts";
+import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former-service/units.ts";
 import { findLockHolder } from "../../../src/supervisor/process/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { NO_FORMER_WAYS } from "../../support/adopt/host-facts.ts";
+import { takeoverOf } from "../../support/adopt/takeover.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
-import { NO_FORMER_WAYS } from "../../support/takeover/host-facts.ts";
-import { takeoverOf } from "../../support/takeover/takeover.ts";
 import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { workingDirectoryOf } from "../../../src/outside/own-processes.ts";
 import { endLeftProgram, noteProgram } from "../../../src/supervisor/process/left-program.ts";
+import { workingDirectoryOf } from "../../../src/system/own-processes.ts";
 import { until } from "../../support/until.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-left-"));

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { resolve } from "node:path";
 
-const MODULE = resolve(import.meta.dir, "../../../src/outside/system-user.ts");
+const MODULE = resolve(import.meta.dir, "../../../src/system/system-user.ts");
 
 function nameWith(environment: Record<string, string>): string {
   const program = `console.log((await import(${JSON.stringify(MODULE)})).ownUser().username)`;

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HEALTH_CHECKS } from "../../../src/cluster/status/health.ts";
-import { readPatroni, withPatroni } from "../../../src/supervisor/takeover/patroni-files.ts";
+import { readPatroni, withPatroni } from "../../../src/supervisor/adopt/patroni-files.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { M1, stateOf, statusOf } from "../api/fixture.ts";
 

@@ -5,10 +5,10 @@ import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
+import { planTakeover } from "../../../../src/cluster/adopt/plan.ts";
 import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
-import { planTakeover } from "../../../../src/cluster/takeover/plan.ts";
+import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { after, linkedStates } from "../../../support/site/linked-states.ts";
-import { takeoverOf } from "../../../support/takeover/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,

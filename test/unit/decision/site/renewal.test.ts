@@ -4,7 +4,7 @@ import { describeEnded } from "../../../../src/api/backup/describe-protections.t
 import { defined } from "../../../../src/base/assert.ts";
 import { archiveDirectoryOf, directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { whyFormerArchive } from "../../../../src/cluster/major/former-archives.ts";
+import { whyFormerArchive } from "../../../../src/cluster/major-upgrade/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
 import { newsIn, wordOf } from "../../../../src/cluster/site/exchange.ts";
@@ -12,7 +12,7 @@ import { otherData, wayBackHere, wayBackThere } from "../../../../src/cluster/si
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { decideWayBack } from "../../../../src/decision/major/decide-way-back.ts";
+import { decideWayBack } from "../../../../src/decision/major-upgrade/decide-way-back.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 import {
   appointment,

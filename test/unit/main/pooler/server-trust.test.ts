@@ -10,7 +10,7 @@ import {
   announceCertificate,
   type CertificateStep,
 } from "../../../../src/decision/pooler/announce-certificate.ts";
-import { shownTrustOf } from "../../../../src/main/own-tls/shown-trust.ts";
+import { shownTrustOf } from "../../../../src/main/custom-tls/shown-trust.ts";
 import { CompanyCa } from "../../../support/identity/company-ca.ts";
 import { stateOf } from "../../api/fixture.ts";
 

@@ -1,0 +1,21 @@
+import type { MemberId } from "../../base/ids.ts";
+import type { Ask } from "../../cluster/host-calls.ts";
+import { type PiecePlace, READ_UPGRADED } from "../../cluster/major-upgrade/calls.ts";
+import { ask as askSupervisor } from "../../supervisor/socket/ask.ts";
+import type { SupervisorPort } from "../ports.ts";
+
+/** Brings the supervisor each piece that it wants from the primary's host. Resolves when it wants none for a moment. */
+export async function feedUpgrade(
+  supervisor: SupervisorPort,
+  ask: Ask,
+  { operationId, primaryId }: { readonly operationId: string; readonly primaryId: MemberId },
+): Promise<void> {
+  let given: { readonly piece?: PiecePlace & { readonly data: string } } = {};
+  for (;;) {
+    const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...given });
+    if (wantedPiece === undefined) return;
+    const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
+    if (!read.ok) throw new Error(`cannot fetch the upgraded data from the primary: ${read.error}`);
+    given = { piece: { ...wantedPiece, data: read.value } };
+  }
+}

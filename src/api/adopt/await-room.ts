@@ -1,0 +1,66 @@
+import type { MemberId } from "../../base/ids.ts";
+import { MAKE_ROOM } from "../../cluster/adopt/make-room.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
+
+/** A member that has just started needs a moment to read its data directory. */
+const FIRST_LOOK_MS_MAX = 5_000;
+const POLL_MS = 20;
+
+/**
+ * Makes sure that no data is overwritten. Returns once the member that runs initdb reports an empty place for
+ * PostgreSQL, and no other member reports foreign data, which no clone may replace.
+ *
+ * @param isExisting the member takes over its present data instead of running initdb.
+ * @throws {ApiProblem} 409 `data-directory-not-empty`, or 503 `member-not-ready` if the member does not report.
+ */
+export async function awaitRoom(ports: ApiPorts, memberId: MemberId, isExisting = false): Promise<void> {
+  const untilMs = ports.clock.nowMs() + FIRST_LOOK_MS_MAX;
+  let snapshot = readSnapshot(ports);
+  while (isUnseen(snapshot, memberId) && ports.clock.nowMs() < untilMs) {
+    await ports.clock.sleep(POLL_MS);
+    snapshot = readSnapshot(ports);
+  }
+  refuseUnseen(snapshot, memberId);
+  // What is on the others' hosts then depends on the server that is taken over (`existing-server.ts`).
+  if (isExisting) return;
+  for (const { id } of snapshot.state.members) refuseOccupied(snapshot, id, id === memberId);
+}
+
+function isUnseen(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const kind = statusOf(snapshot, id)?.postgres.kind ?? "unknown";
+  return kind === "unknown" || isUnreachable(snapshot, id);
+}
+
+function refuseUnseen(snapshot: ClusterSnapshot, id: MemberId): void {
+  if (!isUnseen(snapshot, id)) return;
+  const name = memberName(snapshot.state, id);
+  const postgres = statusOf(snapshot, id)?.postgres;
+  const why = isUnreachable(snapshot, id)
+    ? "it cannot be reached"
+    : postgres?.kind === "unknown"
+      ? postgres.detail
+      : "it has not reported yet";
+  throw new ApiProblem({
+    status: 503,
+    code: "member-not-ready",
+    detail: `${name} does not report what is in its data directory: ${why}.`,
+    hint: "Nothing was changed. Repair that first, or choose another member with --primary.",
+  });
+}
+
+function refuseOccupied(snapshot: ClusterSnapshot, id: MemberId, runsInitdb: boolean): void {
+  const postgres = statusOf(snapshot, id)?.postgres;
+  const name = memberName(snapshot.state, id);
+  if (postgres?.kind === "foreign")
+    throw occupied(`PostgreSQL cannot be created on ${name}: ${postgres.detail}.`);
+  if (runsInitdb && postgres?.kind !== "absent")
+    throw occupied(`The data directory of ${name} already contains data.`);
+}
+
+function occupied(detail: string): ApiProblem {
+  return conflict("data-directory-not-empty", detail, `Nothing was changed. ${MAKE_ROOM}. Then try again.`);
+}

@@ -1,0 +1,116 @@
+/** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
+import { isSameJson } from "../../base/json-hash.ts";
+import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
+import { needsOf } from "../../cluster/adopt/equipment.ts";
+import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/adopt/host.ts";
+import { planTakeover, type TakeoverPlan } from "../../cluster/adopt/plan.ts";
+import type { Member } from "../../cluster/member.ts";
+import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
+import { parametersOf } from "../../cluster/parameters/parameters.ts";
+import { trialOf } from "../../cluster/parameters/server-settings.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { statusOf } from "../../decision/cluster-snapshot.ts";
+import { changeSpec, toSpec } from "../http/change-spec.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
+import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
+
+export interface PlannedTakeover {
+  readonly takeover: Takeover;
+  readonly plan: TakeoverPlan;
+}
+
+/** @throws {ApiProblem} 409 if the server on `member` cannot be read, with the reason. */
+export async function lookAtHosts(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
+  const own = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
+  if (!own.ok) throw notTakenOver(member, own.error);
+  const { server } = own.value;
+  if (!server.ok) throw notTakenOver(member, server.error);
+  const needs = needsOf(server.value);
+  const answers = await Promise.all(
+    readSnapshot(ports)
+      .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
+      .map(async (other) => ({ other, answer: await ports.ask(other.id, DESCRIBE_HOST, needs) })),
+  );
+  const snapshot = readSnapshot(ports);
+  const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
+    const postgres = statusOf(snapshot, each.id)?.postgres;
+    return { member: each, data: postgres?.kind === "foreign" ? postgres.existing : null, facts };
+  };
+  const others = answers.flatMap(({ other, answer }) => (answer.ok ? [hostOf(other, answer.value)] : []));
+  const silent = answers.flatMap(({ other, answer }) =>
+    answer.ok
+      ? []
+      : [`${other.name} does not report what is on its host: ${answer.error}. Repair or remove that member.`],
+  );
+  const primary = hostOf(member, own.value);
+  return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
+}
+
+/** @throws {ApiProblem} as `lookAtHosts`. */
+export async function lookAndPlan(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<PlannedTakeover> {
+  const { takeover, silent } = await lookAtHosts(ports, member, choices);
+  const plan = planTakeover(takeover, { obstacles: silent });
+  const unfit = await tryOnHosts(ports, takeover, plan.spec(takeover.state.spec));
+  return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
+}
+
+/** Each host may become the primary's, so each needs the libraries, locales, directories and memory that the parameters name. */
+async function tryOnHosts(
+  ports: ApiPorts,
+  { primary, others, server }: Takeover,
+  { postgres }: ClusterSpec,
+): Promise<readonly string[]> {
+  const major = Number.parseInt(server.version, 10);
+  const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
+  const tried = hosts.map(async ({ member: { id, name } }) => {
+    const parameters = parametersOf(postgres?.parameters, id, "primary") ?? {};
+    const result = trialOf(await ports.ask(id, TRY_PARAMETERS, { parameters, major }));
+    if (result.kind === "fits") return [];
+    return result.kind === "refused"
+      ? [
+          `PostgreSQL on ${name} would not start with these settings: ${result.why}. Give that host what they need, or change them.`,
+        ]
+      : [`These settings could not be tested with PostgreSQL on ${name}: ${result.why}. Try again.`];
+  });
+  return (await Promise.all(tried)).flat();
+}
+
+/**
+ * Commits what the plan adopts, so that the server has it from its first start in the cluster.
+ *
+ * @throws {ApiProblem} 409 with the plan's obstacles.
+ */
+export async function prepareTakeover(
+  ports: ApiPorts,
+  caller: RequestCaller,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<TakeoverPlan> {
+  const { plan } = await lookAndPlan(ports, member, choices);
+  if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
+  await changeSpec(ports, changeRequestOf(ports, caller), ({ state }) => {
+    const spec = plan.spec(state.spec);
+    return isSameJson(spec, state.spec) ? { change: null } : toSpec(state, spec);
+  });
+  for (const { memberId, tags } of plan.tags)
+    await submit(ports, changeRequestOf(ports, caller), { kind: "set-member-tags", memberId, tags });
+  return plan;
+}
+
+function notTakenOver({ name }: Member, why: string): ApiProblem {
+  return conflict(
+    "existing-server-unsuitable",
+    `The PostgreSQL on ${name} cannot be taken over: ${why}`,
+    "Nothing was changed.",
+  );
+}

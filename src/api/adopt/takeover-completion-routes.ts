@@ -1,0 +1,100 @@
+/** Completes a takeover that release 0.3.0 made. */
+
+import { CLOSE_FORMER_WAYS } from "../../cluster/adopt/calls.ts";
+import { type Completion, planCompletion } from "../../cluster/adopt/completion.ts";
+import { namesOf } from "../../cluster/parameters/parameters.ts";
+import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { memberById } from "../../cluster/state.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
+import { changeSpec, toSpec } from "../http/change-spec.ts";
+import { action, read } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
+import { EmptyRequestSchema } from "../http/schema.ts";
+import { changeRequestOf, type RequestCaller } from "../http/submit.ts";
+import { validateParameters } from "../parameters/validate-parameters.ts";
+import { lookAtHosts } from "./existing-server.ts";
+import { type TakeoverCompletionDocument, TakeoverCompletionSchema } from "./existing-server-documents.ts";
+
+/** The plan, and its execution. */
+export const takeoverCompletionRoutes = [
+  read("GET /v1/cluster/takeover", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Show what the takeover of this cluster's PostgreSQL has left undone",
+    description:
+      "Only reads. Release 0.3.0 left settings out of the spec, and the former ways to start the servers open.",
+    answers: { 200: TakeoverCompletionSchema },
+    show: async ({ ports }) => documentOf(await look(ports)),
+  }),
+  action("POST /v1/cluster/takeover", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Complete the takeover of this cluster's PostgreSQL",
+    description:
+      "Restarts nothing, and can be repeated. `changes` are those that a second check confirms; `obstacles` is what stays undone.",
+    body: EmptyRequestSchema,
+    answers: { 200: TakeoverCompletionSchema },
+    takesKey: false,
+    run: ({ ports, caller }) => complete(ports, caller),
+  }),
+];
+
+async function look(ports: ApiPorts): Promise<Completion> {
+  const { state } = readSnapshot(ports);
+  const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
+  if (state.initialization?.options.isExisting !== true || primary === undefined)
+    throw refused("this cluster was not created with 'guacamole adopt'.");
+  const { takeover, silent } = await lookAtHosts(ports, primary, {});
+  const plan = planCompletion(takeover);
+  return { ...plan, obstacles: [...silent, ...plan.obstacles] };
+}
+
+async function complete(ports: ApiPorts, caller: RequestCaller): Promise<TakeoverCompletionDocument> {
+  const { result: made } = await changeSpec(ports, changeRequestOf(ports, caller), async (snapshot) => {
+    const plan = await look(ports);
+    if (plan.obstacles.length > 0) throw refused(plan.obstacles.join(" "));
+    if (namesOf(plan.parameters).length === 0) return { change: null, result: plan };
+    const { after } = await validateParameters(ports, snapshot, caller, plan.parameters, true);
+    const { spec } = snapshot.state;
+    const postgres = postgresWithoutDefaults(after, spec.postgres?.drift) ?? {};
+    return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
+  });
+  const closed = await Promise.all(
+    stayingDataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {
+      const answer = await ports.ask(id, CLOSE_FORMER_WAYS, null);
+      return answer.ok ? [] : [`On ${name}: ${answer.error}`];
+    }),
+  );
+  const left = await look(ports);
+  const isLeft = ({ member, subject }: Completion["changes"][number]) =>
+    left.changes.some((each) => each.member === member && each.subject === subject);
+  return documentOf({
+    changes: (made?.changes ?? []).filter((change) => !isLeft(change)),
+    warnings: made?.warnings ?? left.warnings,
+    obstacles: [
+      ...closed.flat(),
+      ...left.obstacles,
+      ...left.changes.map(
+        ({ member, subject }) => `Not done${member === null ? "" : ` on ${member}`}: ${subject}.`,
+      ),
+    ],
+  });
+}
+
+function documentOf({
+  changes,
+  warnings,
+  obstacles,
+}: Omit<Completion, "parameters">): TakeoverCompletionDocument {
+  return { changes: [...changes], warnings: [...warnings], obstacles: [...obstacles] };
+}
+
+function refused(why: string): ApiProblem {
+  return conflict(
+    "existing-server-unsuitable",
+    `The takeover cannot be completed: ${why}`,
+    "Nothing was changed.",
+  );
+}

@@ -1,0 +1,120 @@
+/** Turns a request for an upgrade into its plan. */
+
+import { archiveDirectoryOf, directoryCommands } from "../../cluster/backup/archive-setting.ts";
+import { freeDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
+import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { whyUntested } from "../../cluster/members/tested-majors.ts";
+import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
+import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
+import { wayBackThere } from "../../cluster/site/site-major.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { draftUpgrade } from "../../decision/major-upgrade/draft-upgrade.ts";
+import { archiveDirectoryFrom, requireWalCommand } from "../backup/archive-setting.ts";
+import { checksOf } from "../backup/describe-restorable.ts";
+import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
+import { namedMember, requireReign } from "../http/read-snapshot.ts";
+import { requireAdmitted } from "../http/submit.ts";
+import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
+
+/** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */
+export function planUpgrade(
+  snapshot: ClusterSnapshot,
+  request: UpgradeRequest,
+): { readonly plan: UpgradePlan; readonly notes: readonly string[] } {
+  const { state } = snapshot;
+  const { to, dryRun, rehearse, wayBackSeconds = WAY_BACK_SECONDS } = request;
+  if (dryRun === true && rehearse === true) throw invalidField("rehearse", "cannot be given with dryRun");
+  const site = state.link?.other;
+  if (site != null && state.following != null)
+    throw conflict(
+      "following",
+      `This site is a standby cluster of ${site.name}, and an upgrade must start on the primary site. Nothing was changed.`,
+      `Run 'guacamole postgres upgrade --to MAJOR' there (${site.apiAddresses.join(", ")}). This site then clones the new major version automatically.`,
+    );
+  const reign = requireReign(snapshot, "to upgrade");
+  if (state.wayBack != null || wayBackThere(state) !== null)
+    throw outcomeProblem({ ok: false, code: "way-back-open" });
+  requireAdmitted(state, { kind: "upgrade", memberId: reign.primaryId, phase: "checking" });
+  const cloned = [...new Set(request.clone ?? [])]
+    .filter((name) => name !== site?.name || state.members.some((each) => each.name === name))
+    .map((name) => namedMember(state, name));
+  if (cloned.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
+    throw invalidField("clone", "names the primary, or a witness");
+  const archive = archiveIn(state, request);
+  // The log would refuse these commands only at the commit point.
+  if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
+  const untested = whyUntested(to);
+  if (untested !== null && request.allowUntested !== true)
+    throw conflict(
+      "upgrade-refused",
+      `The cluster cannot be upgraded now: ${untested}.`,
+      "Nothing was changed. Install a later release of guacamole, or add --allow-untested.",
+    );
+  const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
+  if (!draft.ok)
+    throw conflict(
+      "upgrade-refused",
+      `The cluster cannot be upgraded now: ${draft.error.join("; ")}.`,
+      "Nothing was changed.",
+    );
+  const plan: UpgradePlan = {
+    goal: dryRun === true ? "check" : rehearse === true ? "rehearse" : "upgrade",
+    ...draft.value.plan,
+    ...(archive === null ? {} : { archive }),
+    ...(request.giveUpReplication === true ? { givesUpReplication: true } : {}),
+    ...(checksOf(snapshot).some(({ backupCount }) => (backupCount ?? 0) > 0) ? { hasBackups: true } : {}),
+    ...(request.interrupt === true ? { interrupts: true } : {}),
+  };
+  return { plan, notes: [...draft.value.notes, ...keysInCommands(Object.entries(archive ?? {}))] };
+}
+
+/** The new major's archive. Null: the request has commands, or the cluster archives in another way. @throws {ApiProblem} 409, 422 */
+function directoryIn(state: ClusterState, request: UpgradeRequest): string | null {
+  const { to, archiveDirectory, archiveCommand, restoreCommand } = request;
+  const hasCommands = (archiveCommand ?? restoreCommand) !== undefined;
+  if (archiveDirectory !== undefined) {
+    if (hasCommands)
+      throw invalidField("archiveDirectory", "cannot be given with archiveCommand or restoreCommand");
+    requireWalCommand(state);
+    return archiveDirectoryFrom("archiveDirectory", archiveDirectory);
+  }
+  const present = archiveDirectoryOf(state.spec);
+  return hasCommands || present === null ? null : freeDirectoryOf(state, present, to);
+}
+
+/** Null: the commands stay. @throws {ApiProblem} 422 */
+function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | null {
+  const { cluster = {}, ...others } = state.spec.postgres?.parameters ?? {};
+  const directory = directoryIn(state, request);
+  const {
+    archive_command: archiveCommand = request.archiveCommand,
+    restore_command: restoreCommand = request.restoreCommand,
+  } = directory === null ? {} : directoryCommands(directory);
+  if (archiveCommand === undefined && restoreCommand === undefined) {
+    // The hosts' checks see no command then.
+    if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))
+      throw invalidField(
+        "archiveCommand",
+        "is needed, unless you reset archive_command: otherwise the WAL of two major versions would mix in one archive",
+      );
+    return null;
+  }
+  if (archiveCommand === undefined) throw invalidField("archiveCommand", "is needed with restoreCommand");
+  if (restoreCommand === undefined)
+    throw invalidField("restoreCommand", "is needed to check whether the new archive is empty");
+  if (archiveCommand === cluster["archive_command"] || restoreCommand === cluster["restore_command"])
+    throw invalidField(
+      "archiveCommand",
+      "and restoreCommand must point to a different archive than the current ones",
+    );
+  if (namesOf(others).includes("archive_command"))
+    throw invalidField(
+      "archiveCommand",
+      "would be overridden: unset archive_command for roles and members first",
+    );
+  return {
+    archive_command: archiveCommand,
+    restore_command: restoreCommand,
+  };
+}

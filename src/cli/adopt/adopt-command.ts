@@ -1,0 +1,95 @@
+import { Option } from "@commander-js/extra-typings";
+import type { ExistingServerDocument } from "../../api/adopt/existing-server-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderOperation } from "../client/render-operation.ts";
+import { renderLines } from "../client/render-table.ts";
+import { withWait } from "../client/wait.ts";
+import { completeTakeover } from "./complete-takeover.ts";
+import { followTakeover } from "./follow-takeover.ts";
+import { renderExisting } from "./render-takeover.ts";
+
+/** `guacamole adopt` */
+export function adoptCommand(ports: CliPorts) {
+  const command = clientCommand("adopt")
+    .summary("migrate an existing PostgreSQL or Patroni cluster in place, without a dump or copy")
+    .description(
+      "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, pg_hba.conf rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
+    )
+    .argument("[member]", "the member on the host of that PostgreSQL")
+    .option("--dry-run", "only show what would be kept and what would change")
+    .option(
+      "--complete",
+      "complete a takeover made by release 0.3.0: move settings into the spec, and disable the former services",
+    )
+    .addOption(
+      new Option("--durability <mode>", "the replication mode (default: the server's current one)")
+        .choices(["quorum", "async"] as const)
+        .conflicts("complete"),
+    )
+    .option("--empty-unlogged", "accept that unlogged tables are emptied, which a takeover cannot avoid")
+    .option("--yes", "do not ask for confirmation");
+  return withWait(command)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole adopt m1 --dry-run\n  guacamole adopt m1\n\nIn guacamole.toml of that member, postgres.data-dir is the existing data directory.",
+    )
+    .action(async (member, options) => {
+      if ((member === undefined) !== (options.complete === true))
+        throw new CliError(
+          EXIT.usage,
+          "name a member, or give --complete",
+          "Example: guacamole adopt m1 --dry-run",
+        );
+      const client = await openClient(ports, options);
+      if (member === undefined) return completeTakeover(ports, client, options);
+      const { durability, emptyUnlogged } = options;
+      const existing = await client.get("/v1/members/:name/existing-server", {
+        params: { name: member },
+        query: { durability, emptyUnlogged },
+        deadlineMs: LOOK_MS,
+      });
+      if (options.dryRun === true) {
+        printResult(ports, options.output, existing, renderExisting);
+        return;
+      }
+      if (existing.obstacles.length > 0)
+        throw new CliError(
+          EXIT.refused,
+          existing.obstacles.join(" "),
+          "Nothing was changed. 'guacamole adopt --dry-run' shows the whole server.",
+        );
+      if (options.yes !== true) await confirm(ports, member, existing);
+      else ports.terminal.err(renderLines(existing.price?.sentences ?? []));
+      const begun = await client.post("/v1/cluster/initialize", {
+        body: { method: "existing", primary: member, durability, emptyUnlogged },
+        deadlineMs: LOOK_MS,
+      });
+      const operation = options.wait ? await followTakeover(ports, client, begun, existing.toDo) : begun;
+      printResult(ports, options.output, operation, (value) =>
+        options.wait ? renderAdopted(member, existing) : renderOperation(value),
+      );
+    });
+}
+
+function renderAdopted(member: string, { toDo }: ExistingServerDocument): string {
+  const done = `The PostgreSQL on ${member} is the cluster's primary. 'guacamole status' shows the others.`;
+  return renderLines([done, ...toDo]);
+}
+
+/** Longer than the member waits for the hosts, and for their trials of the parameters. */
+const LOOK_MS = 60_000;
+
+async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
+  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for a few seconds`;
+  if (!ports.terminal.isInteractive)
+    throw new CliError(
+      EXIT.usage,
+      `${what}. It needs a confirmation; nothing was changed`,
+      "In a script, check with --dry-run first, then add --yes.",
+    );
+  ports.terminal.err(`${renderExisting(existing)}\n`);
+  const typed = await ports.readLine(`${what}. Take it over? [y/N] `);
+  if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+}

@@ -1,0 +1,70 @@
+/** The plan of a takeover, for people. */
+import type { ExistingServerDocument } from "../../api/adopt/existing-server-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
+
+type Plan = Pick<ExistingServerDocument, "changes" | "warnings" | "toDo" | "obstacles">;
+
+/** The server, what stays, and the plan. */
+export function renderExisting(server: ExistingServerDocument): string {
+  const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
+  const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
+  const names = databases.map(({ name }) => name).join(", ");
+  const about = [
+    `PostgreSQL ${version}${service === null ? "" : `, started by ${service}`}`,
+    `databases: ${names} (${renderBytes(bytes)})`,
+    ...list("tablespaces", tablespaces),
+    ...list("extensions (needed on every host)", extensions),
+    ...list(
+      "streams to",
+      standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
+    ),
+    ...list(
+      "replication slots",
+      slots.map(({ name, usedBy }) => `${name} (${usedBy === null ? "unused" : `used by ${usedBy}`})`),
+    ),
+    ...(refusedWal === null ? [] : [`archiving is failing at ${refusedWal}`]),
+  ];
+  return [
+    renderLines(about),
+    section(
+      "These settings are kept:",
+      server.kept.map(({ name, value }) => `${name} = ${value === "" ? "''" : value}`),
+    ),
+    section("The other members:", server.others),
+    renderPlan(server),
+    section("Impact:", server.price?.sentences ?? []),
+  ].join("");
+}
+
+/** What changes, and what an operator has to know or do. */
+export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string {
+  const byMember = [...Map.groupBy(changes, ({ member }) => member)].sort(([a], [b]) =>
+    (a ?? "").localeCompare(b ?? ""),
+  );
+  return [
+    ...byMember.map(([member, those]) =>
+      section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(those)),
+    ),
+    section("Warnings:", warnings),
+    section("Left for you to do:", toDo),
+    section("These problems block the takeover:", obstacles),
+  ].join("");
+}
+
+/** Changes with the same reason stand together, above it. */
+function linesOf(changes: Plan["changes"]): readonly string[] {
+  return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, those]) => [
+    ...those.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),
+    `    (${why})`,
+  ]);
+}
+
+function list(title: string, all: readonly string[]): readonly string[] {
+  return all.length === 0 ? [] : [`${title}: ${all.join(", ")}`];
+}
+
+function section(title: string, texts: readonly string[]): string {
+  if (texts.length === 0) return "";
+  return `\n${withoutControls(title)}\n${texts.map((text) => `  ${withoutControls(text)}\n`).join("")}`;
+}

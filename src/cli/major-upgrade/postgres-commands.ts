@@ -1,0 +1,170 @@
+import { Command } from "@commander-js/extra-typings";
+import type { MajorDocument } from "../../api/major-upgrade/upgrade-documents.ts";
+import { askFirst } from "../client/ask-of-ends.ts";
+import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
+import { list, seconds, wholeNumber } from "../client/typed-values.ts";
+import { withWait } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { readPrice, tellPrice } from "../failover/tell-price.ts";
+import { warnOfCode } from "./warn-of-code.ts";
+
+/** A hook may take its time, and so may the checks of a linked site. */
+const HOOK_DEADLINE_MS = 150_000;
+
+/** `guacamole postgres` */
+export function postgresCommand(ports: CliPorts) {
+  return new Command("postgres")
+    .summary("major version upgrade of PostgreSQL, with a rollback window")
+    .description(
+      "Changes PostgreSQL's major version. For a minor version, install it and run 'guacamole restart'.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(upgradeCommand(ports))
+    .addCommand(finishCommand(ports))
+    .addCommand(rollbackCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show each member's major version and the rollback window")
+    .description(
+      "Shows each member's major version, any running upgrade, and when the rollback window of the last upgrade ends.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole postgres show")
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.get("/v1/postgres/major"), renderMajor),
+    );
+}
+
+function renderMajor({ members, upgrade, wayBack, siteWayBack }: MajorDocument): string {
+  const groups = [...Map.groupBy(members, ({ major }) => major)];
+  return renderLines([
+    ...groups.map(
+      ([major, all]) =>
+        `${major === null ? "Version unknown" : `PostgreSQL ${major}`}: ${all.map(({ name }) => name).join(", ")}`,
+    ),
+    ...(upgrade === null
+      ? []
+      : [
+          `Changing from PostgreSQL ${upgrade.from} to ${upgrade.to}: ${upgrade.phase} ('guacamole operation show ${upgrade.operationId}').`,
+        ]),
+    ...(wayBack === null
+      ? []
+      : [
+          `${wayBack.member} stays stopped for a rollback to PostgreSQL ${wayBack.major}, until ${wayBack.until} or 'guacamole postgres finish'.`,
+          `'guacamole postgres rollback' would lose ${wayBack.wouldLose}.`,
+        ]),
+    ...(siteWayBack === undefined
+      ? []
+      : [
+          `The site ${siteWayBack.site} keeps PostgreSQL ${siteWayBack.major} for a rollback, until ${siteWayBack.until} or 'guacamole postgres finish'. 'guacamole site promote --dry-run' there shows the data loss.`,
+        ]),
+  ]);
+}
+
+function upgradeCommand(ports: CliPorts) {
+  return withWait(clientCommand("upgrade"), "the new major version accepts writes and has its statistics")
+    .summary("upgrade the cluster to another major version")
+    .description(
+      "Upgrades the cluster with pg_upgrade. Every host runs its checks first, while the cluster keeps serving. Writes then pause while pg_upgrade runs on the primary and the standbys link their own files. Until the cluster has switched to the new data, any failure is rolled back automatically. The new major version must be installed on every host.",
+    )
+    .requiredOption("--to <major>", "the new major version", wholeNumber)
+    .option("--dry-run", "only run the checks and show the impact")
+    .option("--rehearse", "run the checks, upgrade a copy, and report the expected downtime")
+    .option(
+      "--way-back <duration>",
+      "rollback window: how long one standby, and a linked standby cluster, keep the old data; 0s: no rollback (default: 10m)",
+      seconds,
+    )
+    .option(
+      "--clone <members>",
+      "leave these out and clone them afterwards: unreachable, stopped or delayed members, or the linked standby cluster",
+      list,
+    )
+    .option(
+      "--archive-dir <directory>",
+      "an empty directory for the new version's WAL archive (default: after 'backup set --archive-dir', a new subdirectory of that)",
+    )
+    .option(
+      "--archive-command <command>",
+      "archive_command for the new version, with an empty destination (not for pgBackRest)",
+    )
+    .option("--restore-command <command>", "the matching restore_command")
+    .option(
+      "--give-up-replication",
+      "accept that slots and subscriptions which pg_upgrade does not preserve must be resynchronized",
+    )
+    .option("--allow-untested", "upgrade to a major version that this release is not tested with")
+    .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole postgres upgrade --to 18 --dry-run\n  guacamole postgres upgrade --to 18 --rehearse\n  guacamole postgres upgrade --to 18",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { to, dryRun, rehearse, clone, archiveCommand, restoreCommand, giveUpReplication, interrupt } =
+        options;
+      await warnOfCode(ports, client, dryRun !== true && options.yes !== true);
+      await tellPrice(
+        ports,
+        dryRun === true || rehearse === true ? { yes: true } : options,
+        `This upgrades PostgreSQL to ${to}, once every host has passed its checks. Both writes and reads are unavailable during the upgrade.`,
+        await readPrice(client, { change: "upgrade" }),
+      );
+      const body = {
+        ...{ to, dryRun, rehearse, archiveCommand, restoreCommand, giveUpReplication, interrupt },
+        allowUntested: options.allowUntested,
+        archiveDirectory: options.archiveDir,
+        wayBackSeconds: options.wayBack,
+        clone: clone === undefined ? undefined : [...clone],
+      };
+      const begun = await client.post("/v1/postgres/major/upgrade", { body, deadlineMs: HOOK_DEADLINE_MS });
+      await finishOperation(ports, client, begun, options);
+    });
+}
+
+function finishCommand(ports: CliPorts) {
+  return clientCommand("finish")
+    .summary("close the rollback window early")
+    .description(
+      "Closes the rollback window. The standby that kept the old data switches to the new major version and follows the primary. A linked standby cluster is cloned again. No rollback is possible afterwards.",
+    )
+    .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole postgres finish")
+    .action(async (options) => {
+      await warnFirst(ports, options, "This closes the rollback window, and makes the upgrade final.");
+      await askAndPrint(
+        ports,
+        options,
+        (client) => client.post("/v1/postgres/major/finish"),
+        () =>
+          "The rollback window is closed. 'guacamole status' shows when the standbys that kept the old data are streaming again.\n",
+      );
+    });
+}
+
+function rollbackCommand(ports: CliPorts) {
+  return withWait(clientCommand("rollback"), "the old major version accepts writes")
+    .summary("roll back to the old major version, losing every commit since the upgrade")
+    .description(
+      "Rolls back a major version upgrade. The standby that kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only reports the data loss.",
+    )
+    .option("--accept-loss", "accept the loss of every commit since the upgrade")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole postgres rollback\n  guacamole postgres rollback --accept-loss",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { acceptLoss } = options;
+      if (acceptLoss === true)
+        await askFirst(ports, options, "This destroys every commit since the upgrade.");
+      const begun = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
+      await finishOperation(ports, client, begun, options);
+    });
+}

@@ -1,0 +1,90 @@
+/** Decides which members take part in an upgrade, before any host is asked. The error has every objection, a clause each. */
+
+import { formatDuration } from "../../base/duration.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { replayObjection } from "../../cluster/failover/replay-objection.ts";
+import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
+import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf, writability } from "../cluster-snapshot.ts";
+import { dataMembers } from "../cluster-view.ts";
+
+export function draftUpgrade(
+  snapshot: ClusterSnapshot,
+  { epoch, primaryId }: Reign,
+  cloned: readonly Member[],
+  { to, wayBackMs }: { readonly to: number; readonly wayBackMs: number },
+): Result<{ readonly plan: Omit<UpgradePlan, "goal">; readonly notes: string[] }, readonly string[]> {
+  const { state } = snapshot;
+  const standbys = dataMembers(state).filter((member) => member.id !== primaryId && !cloned.includes(member));
+  const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);
+  const needed = isLeased(state.spec)
+    ? 0
+    : Math.min(synchronousStandbysOf(state.spec), standbys.length + cloned.length);
+  const objections = [
+    ...aboutCluster(snapshot, from, to),
+    ...standbys.flatMap((member) => {
+      const why = whyNotRelinked(snapshot, member);
+      return why === null
+        ? []
+        : [`${member.name} ${why}: --clone ${member.name} leaves it out, and clones it afterwards`];
+    }),
+    ...(standbys.length < needed
+      ? [`commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part`]
+      : []),
+  ];
+  if (objections.length > 0) return err(objections);
+  const able = standbys.filter((member) => whyNeverPrimary(state.spec, member) === null);
+  const kept = wayBackMs > 0 && standbys.length > needed ? able.at(-1) : undefined;
+  const keeps = kept === undefined ? null : { memberId: kept.id, forMs: wayBackMs };
+  const site = state.link?.other?.name;
+  const plan = {
+    ...{ from, to, epoch, primaryId, standbyIds: standbys.map(({ id }) => id), keeps },
+    ...(site === undefined ? {} : { siteKeepsForMs: wayBackMs }),
+  };
+  const ofSite =
+    wayBackMs > 0
+      ? `the site ${site} will keep PostgreSQL ${from} for ${formatDuration(wayBackMs)} to allow a rollback, and will then be cloned again`
+      : `the site ${site} will be cloned again immediately`;
+  const wayBack =
+    kept !== undefined
+      ? `${kept.name} will stay stopped for ${formatDuration(wayBackMs)} to allow a rollback, so the cluster has one standby fewer until then`
+      : `no rollback will be possible${site === undefined ? "" : " on this site"}${wayBackMs > 0 ? ": that needs a standby which can be promoted, and is not required for synchronous commits" : ""}`;
+  const clones = cloned.map(
+    ({ name }) => `${name} will be cloned again, and needs PostgreSQL ${to} installed, which was not checked`,
+  );
+  return ok({ plan, notes: [wayBack, ...(site === undefined ? [] : [ofSite]), ...clones] });
+}
+
+function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
+  const { state } = snapshot;
+  const { isWritable, reason } = writability(snapshot);
+  if (!isWritable) yield `it accepts no writes (${reason})`;
+  else if (from === 0) yield "the primary's PostgreSQL version is not known at the moment";
+  else if (to <= from) yield `it runs PostgreSQL ${from}, and ${to} is not newer`;
+  if (state.link != null && state.featureLevel < LINKED_UPGRADE_LEVEL)
+    yield "the link to a standby cluster survives an upgrade only from guacamole 0.5.0 on. Finish the upgrade of guacamole on both sites first";
+  const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);
+  if (primary?.archiveFailure !== undefined)
+    yield `archiving is failing at ${primary.archiveFailure.wal}, so the old version's last WAL would never be archived`;
+  if ((primary?.declared?.pausedSubscriptions ?? []).length > 0)
+    yield "subscriptions are paused after a restore. Resume or drop them first";
+}
+
+/** The end of a sentence that starts with its name. Null: it takes part. */
+function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | null {
+  const status = statusOf(snapshot, member.id);
+  if (!shouldRun(member)) return "is stopped, or being removed";
+  if (delayOf(snapshot.state.spec, member.name) !== null)
+    return "is a delayed standby, and would lose its delayed copy of the data";
+  if (status === null || isUnreachable(snapshot, member.id)) return "is not responding";
+  const { postgres } = status;
+  const isSound = member.data === "ready" && doubtOfMember(snapshot, member.id) === null;
+  if (postgres.kind !== "standby" || postgres.walReceiver?.status !== "streaming" || !isSound)
+    return "is not streaming";
+  return postgres.isPaused === true ? "has paused its replay" : replayObjection(postgres);
+}

@@ -1,0 +1,105 @@
+/** A member's part in a major upgrade. */
+import type { TimelineId } from "../../base/ids.ts";
+import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
+import {
+  holdsData,
+  type MajorUpgrade,
+  rehearserOf,
+  type UpgradeReport,
+  type UpgradeStep,
+} from "../../cluster/major-upgrade/major-upgrade.ts";
+import type { MemberView } from "../member-view.ts";
+import { stopStandby } from "../members/planned-stops.ts";
+import { type Action, act, type Plan, wait } from "../plan.ts";
+import { isReplayHeld } from "../replication/held-replay.ts";
+
+/** What the member does while its server has to stay stopped. Null: it has not. */
+export function decideUpgradeStop(view: MemberView): Plan | null {
+  const { state, selfId, postgres, promises, upgrade: report } = view;
+  if (report !== undefined && holdsData(report)) return decideHeldData(view, report);
+  const { upgrade, reign } = state;
+  if (upgrade == null || (reign?.fence != null && promises.pledgedEpoch < reign.epoch)) return null;
+  const { phase, primaryId, standbyIds, endLsn = 0 } = upgrade;
+  // A start, even as a standby, would make the data unfit for `pg_upgrade`.
+  if (selfId === primaryId && postgres.kind === "stopped" && postgres.isFinal === true) {
+    if (phase === "stopping") return wait("major-stopped");
+    if (phase === "upgrading") return act("major-upgrading", begin(view, upgrade, "upgrade"));
+  }
+  if (!standbyIds.includes(selfId) || (phase !== "upgrading" && phase !== "relinking")) return null;
+  if (postgres.kind === "standby") {
+    const { replayedLsn, receivedLsn, isReplayingOwnWal } = postgres;
+    const isReplaying = replayedLsn <= endLsn && (receivedLsn > endLsn || isReplayingOwnWal === true);
+    if (!isReplaying) return act("major-stopped", stopStandby(view));
+    return isReplayHeld(postgres)
+      ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
+      : wait("replaying-own-wal", null, "soon");
+  }
+  // One that has crashed starts again, and replays the rest.
+  if (postgres.kind !== "stopped" || !postgres.isClean) return null;
+  return phase === "relinking"
+    ? act("major-relinking", begin(view, upgrade, "relink"))
+    : wait("major-stopped");
+}
+
+/**
+ * Only the cluster state ends the wait, and only by what it never takes back. A state that does not know the operation yet, as after a
+ * restart, is no reason to remove anything.
+ */
+function decideHeldData({ state, selfId }: MemberView, report: UpgradeReport): Plan {
+  const { upgrade, reign, systemIdentifier, wayBack } = state;
+  const { operationId, step, made } = report;
+  if (reign !== null && made !== undefined && made.systemIdentifier === systemIdentifier) {
+    if (wayBack?.memberId === selfId) return wait("major-way-back");
+    const epoch = epochOfTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, 1 as TimelineId);
+    return act("major-switching", { kind: "switch-upgrade", operationId, epoch });
+  }
+  if (made !== undefined && state.formerSystems?.includes(made.systemIdentifier) === true)
+    return act("major-undoing", { kind: "discard-upgrade", operationId, isRollback: true });
+  const own = upgrade?.operationId === operationId ? upgrade : null;
+  if (own?.phase === "undoing" || (reign?.epoch ?? 0) > report.epoch)
+    return act("major-undoing", { kind: "discard-upgrade", operationId });
+  return own !== null && step === "relink" && report.state === "working"
+    ? act("major-relinking", { kind: "feed-upgrade", operationId, primaryId: own.primaryId })
+    : wait(step === "upgrade" ? "major-upgrading" : "major-relinking", report.problem ?? null);
+}
+
+/** Adds the work that runs beside the server to a plan that has nothing else to do. */
+export function withUpgradeWork(view: MemberView, plan: Plan): Plan {
+  const { state, upgrade: report } = view;
+  const { upgrade } = state;
+  if ((upgrade == null && report === undefined) || plan.actions.length > 0 || holdsData(report)) return plan;
+  if (view.postgres.kind === "unknown") return plan;
+  if (report !== undefined && (report.operationId !== upgrade?.operationId || upgrade.phase === "undoing"))
+    return { ...plan, actions: [{ kind: "discard-upgrade", operationId: report.operationId }] };
+  const step = upgrade == null ? null : stepBesideServer(view, upgrade);
+  return upgrade == null || step === null || report?.step === step
+    ? plan
+    : { ...plan, actions: [begin(view, upgrade, step)] };
+}
+
+function stepBesideServer({ selfId, postgres }: MemberView, upgrade: MajorUpgrade): UpgradeStep | null {
+  const { phase, primaryId, standbyIds } = upgrade;
+  if (postgres.kind !== "primary" && postgres.kind !== "standby") return null;
+  if (phase === "checking" && (selfId === primaryId || standbyIds.includes(selfId))) return "check";
+  if (phase === "rehearsing" && selfId === rehearserOf(upgrade)) return "rehearse";
+  return phase === "completing" && postgres.kind === "primary" ? "complete" : null;
+}
+
+function begin({ selfId }: MemberView, upgrade: MajorUpgrade, step: UpgradeStep): Action {
+  const { operationId, epoch, to, goal, endLsn, made, archive } = upgrade;
+  const { archive_command: archiveCommand, restore_command: restoreCommand } =
+    (step === "check" && archive) || {};
+  return {
+    kind: "begin-upgrade-step",
+    operationId,
+    epoch,
+    step,
+    to,
+    ...(goal === "upgrade" && selfId === upgrade.primaryId ? { isUpgrader: true } : {}),
+    ...(goal === "rollback" ? { isRollback: true } : {}),
+    ...(archiveCommand === undefined ? {} : { archiveCommand }),
+    ...(restoreCommand === undefined ? {} : { restoreCommand }),
+    ...(endLsn === undefined ? {} : { endLsn }),
+    ...(made === undefined ? {} : { made }),
+  };
+}

@@ -1,0 +1,118 @@
+/** Reads what a PostgreSQL that guacamole did not start says of itself. Changes nothing. */
+
+import { parseJson } from "../../base/nesting.ts";
+import { ok, type Result } from "../../base/result.ts";
+import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
+import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
+import { HAS_UNLOGGED } from "../failover/unlogged-files.ts";
+import { type PsqlFailure, type PsqlResult, psql } from "../psql.ts";
+import { READING_SESSION } from "../session-settings.ts";
+import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./settings-in-force.ts";
+
+/** Where it takes connections on this host. */
+export interface ExistingSocket {
+  readonly directory: string;
+  readonly port: number;
+}
+
+const CONNECT_SECONDS = 5;
+/** As long as a member waits for a takeover. Sizes and checkpoints take longer with a larger database. */
+const ANSWER_MS_MAX = 3_600_000;
+
+/** Of a row of `pg_database`. -2: its DROP DATABASE was interrupted. */
+const IS_OPEN = "datallowconn AND datconnlimit <> -2";
+
+/** In one row. */
+const EXISTING_QUERY = `
+  SELECT
+    current_setting('server_version') AS version,
+    pg_is_in_recovery() AS "isStandby",
+    EXISTS (SELECT FROM pg_roles WHERE rolname = 'postgres' AND rolsuper AND rolcanlogin) AS "hasSuperuser",
+    current_setting('config_file') AS "configFile",
+    pg_read_file(current_setting('hba_file')) AS hba,
+    pg_read_file(current_setting('ident_file')) AS ident,
+    (${PARAMETERS_QUERY}) AS parameters,
+    (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
+      FROM pg_database WHERE NOT datistemplate AND ${IS_OPEN}) AS databases,
+    (SELECT coalesce(json_agg(spcname || ' (' || pg_tablespace_location(oid) || ')' ORDER BY spcname), '[]')
+      FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '') AS tablespaces,
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'usedBy', application_name)
+          ORDER BY slot_name), '[]')
+      FROM pg_replication_slots LEFT JOIN pg_stat_replication ON pid = active_pid WHERE NOT temporary) AS slots,
+    (SELECT coalesce(json_agg(json_build_object('name', application_name, 'address', host(client_addr), 'state', state)
+          ORDER BY application_name), '[]')
+      FROM pg_stat_replication) AS standbys,
+    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database WHERE ${IS_OPEN}) AS "openDatabases",
+    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database AS db WHERE NOT datallowconn AND ${HAS_UNLOGGED}) AS "closedWithUnlogged",
+    (SELECT last_failed_wal FROM pg_stat_archiver
+      WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "refusedWal"`;
+
+/** What each database knows only of itself. A standby cannot read unlogged tables. A sequence always has a page, and so counts as filled. */
+const DATABASE_QUERY = `
+  SELECT jsonb_build_object(
+    'extensions', (SELECT coalesce(jsonb_agg(extname), '[]') FROM pg_extension WHERE extname <> 'plpgsql'),
+    'unlogged', (SELECT coalesce(jsonb_agg(jsonb_build_object(
+        'name', format('%I.%I.%I', current_database(), nspname, relname),
+        'isFilled', pg_relation_size(pg_class.oid) > 0)
+        ORDER BY nspname, relname), '[]')
+      FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+      WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND NOT pg_is_in_recovery()))`;
+
+type OfDatabase = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
+
+/** What its host says of it. */
+type OfHost = "service" | "manager";
+
+/** The failure is in PostgreSQL's words where it lets nobody in, or refuses a query. */
+export async function readExistingServer(
+  binDirectory: string,
+  socket: ExistingSocket,
+): Promise<Result<Omit<ExistingServer, OfHost>, PsqlFailure>> {
+  const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
+  if (!read.ok) return read;
+  // The server's own answer to our own query: its form is known.
+  const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value.lines[0] ?? "") as Omit<
+    ExistingServer,
+    OfHost | "extensions" | "parameters"
+  > & {
+    readonly parameters: readonly ParameterRow[];
+    readonly openDatabases: readonly string[];
+    readonly closedWithUnlogged: readonly string[];
+  };
+  const server = { ...row, ...settingsInForce(row.parameters) };
+  const inEach = openDatabases.flatMap((name) => [
+    `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
+    DATABASE_QUERY,
+  ]);
+  const asked = await ask(binDirectory, socket, inEach);
+  if (!asked.ok) return asked;
+  const databases = asked.value.lines.map((line) => parseJson(line) as OfDatabase);
+  const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
+  const unread = closedWithUnlogged.map((name) => ({
+    name: `those in ${name}, which does not allow connections`,
+    isFilled: true,
+  }));
+  return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
+}
+
+/** Runs the commands as `postgres`, read-only. */
+export function ask(
+  binDirectory: string,
+  socket: ExistingSocket,
+  script: readonly string[],
+): Promise<PsqlResult> {
+  const session = { kind: "superuser", socket, settings: READING_SESSION } as const;
+  const environment = { PGCONNECT_TIMEOUT: String(CONNECT_SECONDS) };
+  return psql({ binDirectory, session, script, environment, deadlineMs: ANSWER_MS_MAX });
+}
+
+/**
+ * Two of them: the second has only what changed during the first. One that fails changes nothing about what follows, which is only slower.
+ *
+ * @throws {Error} if the server is still writing one. It goes on with that, and must not be stopped now.
+ */
+export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
+  const written = await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
+  if (!written.ok && written.error.hasTimedOut)
+    throw new Error(`the server's checkpoint did not finish: ${written.error.why}`);
+}

@@ -1,0 +1,103 @@
+/** Compares the data of a standby that another manager, or nobody, has run with the cluster's primary. Changes nothing. */
+
+import { closeSync } from "node:fs";
+import { join } from "node:path";
+import { FIRST_TIMELINE } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { HistoryFacts, StandbyData } from "../../cluster/adopt/existing-data.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+import { readControlData } from "../control-data.ts";
+import { readDataTrace } from "../failover/data-trace.ts";
+import { psql } from "../psql.ts";
+import { segmentsIn } from "../wal/wal-pages.ts";
+import { hasRecordAt } from "../wal/wal-records.ts";
+import { openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { newestPieces, type WalPiece } from "./wal-tail.ts";
+
+export interface ReadStandby {
+  readonly data: StandbyData;
+  /** The end of its WAL, the newest piece first. */
+  readonly pieces: readonly WalPiece[];
+  readonly form: WalForm;
+}
+
+/** Null: there is no WAL, or a file cannot be read. */
+export async function readStandby(binDirectory: string, dataDirectory: string): Promise<ReadStandby | null> {
+  const trace = await readDataTrace(binDirectory, dataDirectory);
+  const control = await readControlData(binDirectory, dataDirectory);
+  if (trace === null || !control.ok) return null;
+  const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
+  const form = { segmentBytes, pageBytes };
+  const pieces = newestPieces(join(dataDirectory, "pg_wal"), form, control.value.checkpointLsn);
+  if (pieces.length === 0) return null;
+  const { newestTimeline } = trace.found;
+  const continuesAfter = (lsn: Lsn): boolean => {
+    const startLsn = lsn - (lsn % segmentBytes);
+    const name = segmentName(newestTimeline, lsn, segmentBytes);
+    const file = openIfThere(join(dataDirectory, "pg_wal", name));
+    if (file === null) return false;
+    try {
+      return hasRecordAt(file, lsn - startLsn, startLsn, form);
+    } finally {
+      closeSync(file);
+    }
+  };
+  return { data: { ...trace.found, consistentAt, continuesAfter }, pieces, form };
+}
+
+/** The same for the plan of a takeover, also of a primary. */
+export async function readHistory(binDirectory: string, dataDirectory: string): Promise<HistoryFacts | null> {
+  const read = await readStandby(binDirectory, dataDirectory);
+  const newestLsn = read?.pieces[0]?.lsn;
+  if (read === null || newestLsn === undefined) return null;
+  const { continuesAfter: _, ...data } = read.data;
+  const starts = segmentsIn(join(dataDirectory, "pg_wal"), read.form).map(({ startLsn }) => startLsn);
+  return { data, fromLsn: starts.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
+}
+
+/** Of the primary's configuration, what a clone would copy. */
+export const COPIED_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;
+
+export interface PrimaryAnswer {
+  /** Its WAL has the end of the standby's, byte for byte. */
+  readonly hasWal: boolean;
+  /** In the order of `COPIED_FILES`. Null: it does not have the file. */
+  readonly files: readonly (string | null)[];
+}
+
+/** The error is in PostgreSQL's words where the primary does not let this host in, or does not answer. */
+export async function askPrimary(
+  binDirectory: string,
+  source: ReplicationConnection,
+  { pieces, form }: Pick<ReadStandby, "pieces" | "form">,
+  signal: AbortSignal,
+): Promise<Result<PrimaryAnswer, string>> {
+  const script = [
+    ...pieces.map((piece) => pieceQuery(piece, form)),
+    ...COPIED_FILES.map(
+      (file) =>
+        `SELECT coalesce(translate(encode(pg_read_binary_file('${file}', 0, 1000000, true), 'base64'), E'\\n', ''), '-')`,
+    ),
+  ];
+  const asked = await psql({ binDirectory, session: { kind: "guest", server: source }, script, signal });
+  if (!asked.ok) return err(asked.error.message);
+  const [newest, older = GONE] = asked.value.lines.slice(0, pieces.length);
+  const files = asked.value.lines.slice(pieces.length);
+  return ok({
+    // The segment before may be removed as soon as a new one begins.
+    hasWal: newest === SAME && (older === SAME || (older === GONE && pieces[0]?.isDated === true)),
+    files: files.map((text) => (text === "-" ? null : Buffer.from(text, "base64").toString("utf8"))),
+  });
+}
+
+const SAME = "true";
+const GONE = "gone";
+
+/** All timelines may have it. */
+function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): string {
+  const segment = segmentName(FIRST_TIMELINE, lsn, segmentBytes).slice(8);
+  const piece = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
+  return `SELECT coalesce(bool_or(encode(sha256(${piece}), 'hex') = '${hash}')::text, '${GONE}')
+    FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`;
+}

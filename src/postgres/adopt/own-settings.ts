@@ -1,0 +1,31 @@
+/** What guacamole would write on a host that it has not configured yet. */
+import type { ClusterId } from "../../base/ids.ts";
+import type { OwnSettings } from "../../cluster/adopt/host.ts";
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import { type ConfigPlaces, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
+
+/** Of a server that follows nobody and is heard by nobody. */
+export const UNCONFIGURED: ManagedSettings = {
+  memberName: "guacamole",
+  clusterId: "" as ClusterId,
+  listenAddresses: "",
+  port: 5432,
+  socketDirectory: ".",
+  upstream: null,
+  synchronousStandbyNames: null,
+};
+
+/** From the code that writes the files, so that the plan of a takeover cannot miss one. */
+export function ownSettingsOf(
+  host: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">,
+  places: ConfigPlaces & { readonly postgresLogFile: string },
+): Omit<OwnSettings, "whyNoPort" | "canMakeSocket"> {
+  const following = (upstream: ManagedSettings["upstream"]) =>
+    Object.fromEntries(ownedSettings({ ...UNCONFIGURED, ...host, upstream }, places));
+  return {
+    defaults: Object.fromEntries(DEFAULTS),
+    primary: following(null),
+    standby: { ...following({ host: "", port: 0 }), primary_conninfo: "to the cluster's primary" },
+    logFile: places.postgresLogFile,
+  };
+}

@@ -1,0 +1,80 @@
+/** Asks a PostgreSQL that guacamole did not start for its slots, and for where its rules are. Changes nothing. */
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { AccessFacts } from "../../cluster/adopt/access-facts.ts";
+import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/adopt/slot-facts.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
+import { ask, type ExistingSocket } from "./existing-server.ts";
+
+/** One of the two files of rules, as the server sees it now. */
+export interface SeenRuleFile {
+  readonly path: string;
+  /** A null file is this one: PostgreSQL 15 does not say. */
+  readonly errors: readonly {
+    readonly file: string | null;
+    readonly line: number | null;
+    readonly text: string;
+  }[];
+}
+
+export interface SlotsAndAccess {
+  readonly slots: SlotFacts;
+  readonly access: Omit<AccessFacts, "hba" | "ident" | "systemUser">;
+  readonly hba: SeenRuleFile;
+  readonly ident: SeenRuleFile;
+  /** When it last read its configuration, since 1970. */
+  readonly loadedAtMs: number;
+}
+
+/** A rule that can match nobody has an error, too, but is loaded: it has its fields. */
+const ruleFile = (setting: string, view: string, field: string) => `
+  jsonb_build_object('path', current_setting('${setting}'), 'errors', (
+    SELECT coalesce(jsonb_agg(jsonb_build_object('file', to_jsonb(line)->'file_name', 'line', line_number, 'text', error)), '[]')
+    FROM ${view} AS line WHERE error IS NOT NULL AND ${field} IS NULL))`;
+
+/** Columns that only later versions have are read from the row as JSON. */
+const QUERY = `
+  SELECT jsonb_build_object(
+    'slots', jsonb_build_object(
+      'all', (
+        SELECT coalesce(jsonb_agg(jsonb_build_object(
+          'name', slot_name, 'database', database, 'plugin', plugin,
+          'isFailover', coalesce((to_jsonb(slot)->>'failover')::boolean, false),
+          'isSynced', pg_is_in_recovery() AND coalesce((to_jsonb(slot)->>'synced')::boolean, false),
+          'isLost', coalesce(wal_status = 'lost', false) OR to_jsonb(slot)->>'invalidation_reason' IS NOT NULL,
+          'keptBytes', greatest(0, pg_wal_lsn_diff(
+            CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)),
+          'user', (SELECT jsonb_build_object('name', application_name, 'address', host(client_addr))
+            FROM pg_stat_replication WHERE pid = active_pid)) ORDER BY slot_name), '[]')
+        FROM pg_replication_slots AS slot WHERE NOT temporary),
+      'receiver', (SELECT jsonb_build_object('slot', slot_name) FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+      'subscriptions', (
+        SELECT coalesce(jsonb_agg(jsonb_build_object('database', datname, 'name', subname,
+          'isUnsafe', subsynccommit !~* '^(on|true|yes|1|remote_apply)$') ORDER BY datname, subname), '[]')
+        FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid),
+      'settings', (
+        SELECT jsonb_object_agg(name, setting) FROM pg_settings WHERE name = ANY ('{${SLOT_SETTINGS.join()}}'))),
+    'access', jsonb_build_object(
+      'hasTls', current_setting('ssl')::boolean,
+      'connectionLimit', (SELECT datconnlimit FROM pg_database WHERE datname = 'postgres'),
+      'roles', (
+        SELECT coalesce(jsonb_agg(jsonb_build_object('name', rolname, 'isAsOurs',
+          rolreplication AND NOT rolsuper AND rolconnlimit = -1
+          AND (rolpassword IS NULL OR has_function_privilege(oid, 'pg_read_binary_file(text)', 'execute'))
+          AND CASE rolname WHEN '${LINK_ROLE}'
+            THEN rolpassword IS NOT NULL AND NOT EXISTS (SELECT FROM pg_shdepend WHERE refobjid = pg_authid.oid AND deptype = 'o')
+            ELSE pg_has_role(oid, 'pg_checkpoint', 'usage') END) ORDER BY rolname), '[]')
+        FROM pg_authid WHERE starts_with(rolname, 'guacamole_'))),
+    'hba', ${ruleFile("hba_file", "pg_hba_file_rules", "type")},
+    'ident', ${ruleFile("ident_file", "pg_ident_file_mappings", "map_name")},
+    'loadedAtMs', extract(epoch FROM pg_conf_load_time()) * 1000)`;
+
+/** The error is in PostgreSQL's words. */
+export async function readSlotsAndAccess(
+  binDirectory: string,
+  socket: ExistingSocket,
+): Promise<Result<SlotsAndAccess, string>> {
+  const read = await ask(binDirectory, socket, [QUERY]);
+  // The server's own answer to our own query: its form is known.
+  return read.ok ? ok(parseJson(read.value.lines[0] ?? "") as SlotsAndAccess) : err(read.error.message);
+}

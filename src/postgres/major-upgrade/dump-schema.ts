@@ -1,0 +1,115 @@
+/**
+ * Dumps the schema of a database that serves, as `pg_upgrade` will. `pg_dump` locks every table until its end, so a second session watches
+ * it, and the dump is given up as soon as anybody waits for it.
+ */
+import { join } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import { runProgram } from "../../system/program.ts";
+import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
+import { superuserSession } from "../session-settings.ts";
+import type { UpgradeRun } from "./pg-upgrade.ts";
+import { AUTHORS, type LocalServer } from "./survey-server.ts";
+
+const NAME = "guacamole-schema-trial";
+const LOOK_MS = 20;
+const ATTEMPTS = 3;
+
+const WHY_NOT: Readonly<Record<string, string>> = {
+  code: "that may run code owned by non-superuser roles, which only --rehearse and the upgrade's own checks do",
+  crowded:
+    "pg_dump would take more than half of the server's locks. Raise max_locks_per_transaction: pg_upgrade needs a lock for each table, too",
+  locked: "other sessions needed the locks that pg_dump takes, or exclusive access to the database",
+};
+
+/** The dump gets the snapshot in which the authors were looked for, so no later function gets into it. */
+const firstLook = (mayRunCode: boolean) => `BEGIN ISOLATION LEVEL REPEATABLE READ;
+  SELECT CASE WHEN ${!mayRunCode} AND EXISTS (${AUTHORS}) THEN 'code'
+    WHEN 2 * (SELECT count(*) FROM pg_class WHERE relkind IN ('r', 'p'))
+      > current_setting('max_locks_per_transaction')::bigint * current_setting('max_connections')::int THEN 'crowded'
+    ELSE pg_export_snapshot() END;`;
+
+/**
+ * Whoever drops, renames, moves or copies a database locks it, and gives its sessions five seconds to end. Only `pg_locks` shows that wait,
+ * and reading all locks holds others up, so it is read four times a second.
+ */
+const IS_DATABASE_WANTED = `CASE WHEN current_setting('guacamole.tick', true) = tick THEN false
+  ELSE set_config('guacamole.tick', tick, true) = tick AND EXISTS (SELECT FROM pg_locks JOIN pg_database ON objid = oid
+    WHERE classid = 'pg_database'::regclass AND datname = current_database() AND mode IN ('ShareLock', 'AccessExclusiveLock')) END`;
+
+/** Waits for rows are left out: the dump causes none, and `pg_blocking_pids` is not free. Each look prints, so `psql` ends with its reader. */
+const WATCH = `SELECT pg_stat_clear_snapshot() \\; SELECT CASE WHEN ${IS_DATABASE_WANTED} OR EXISTS (
+    SELECT FROM pg_stat_activity AS waiter WHERE CASE
+      WHEN wait_event_type IS DISTINCT FROM 'Lock' OR wait_event NOT IN ('relation', 'object', 'virtualxid') THEN false
+      WHEN application_name = '${NAME}' THEN EXISTS (SELECT FROM pg_locks WHERE pid = waiter.pid AND waitstart < clock_timestamp() - interval '2 s')
+      ELSE pg_blocking_pids(pid) && ARRAY(SELECT pid FROM pg_stat_activity WHERE application_name = '${NAME}') END)
+  THEN 'locked' ELSE 'free' END FROM concat(floor(4 * extract(epoch FROM statement_timestamp()))) AS tick \\watch ${LOOK_MS / 1_000}`;
+
+export interface SchemaDump {
+  readonly run: UpgradeRun;
+  readonly server: LocalServer;
+  readonly database: string;
+  readonly file: string;
+  /** False: a database that has code of other roles is left out. */
+  readonly mayRunCode: boolean;
+}
+
+/** The error says why there is no dump, as a clause. */
+export async function dumpSchema(dump: SchemaDump): Promise<Result<null, string>> {
+  let why = await dumpWatched(dump);
+  for (let attempt = 1; why === "locked" && attempt < ATTEMPTS; attempt++) why = await dumpWatched(dump);
+  return why === null ? ok(null) : err(WHY_NOT[why] ?? why);
+}
+
+/** @returns null, a key of `WHY_NOT`, or a program's message. */
+async function dumpWatched({ run, server, database, file, mayRunCode }: SchemaDump): Promise<string | null> {
+  const { options: _options, ...quiet } = superuserSession(server.major);
+  const session: SuperuserSession = {
+    kind: "superuser",
+    socket: { directory: server.socketDirectory, port: server.port },
+    database,
+    // The locks go with the program, also in the middle of a query.
+    settings: { ...quiet, client_connection_check_interval: `${LOOK_MS}` },
+  };
+  const stop = new AbortController();
+  const signal = AbortSignal.any([run.program.signal, stop.signal]);
+  const snapshot = Promise.withResolvers<string>();
+  const watching = psql({
+    binDirectory: server.binDirectory,
+    session,
+    script: `${firstLook(mayRunCode)}\n${WATCH}`,
+    environment: { PGAPPNAME: NAME },
+    signal,
+    onOutputLine: (line) => (line in WHY_NOT ? stop.abort(line) : snapshot.resolve(line)),
+  }).then((ended) => {
+    stop.abort(ended.ok ? "psql has ended" : ended.error.why);
+    snapshot.resolve("");
+  });
+  const dumped = await runProgram({
+    command: [
+      join(run.made.programs.binDirectory, "pg_dump"),
+      ...[
+        "--schema-only",
+        "--binary-upgrade",
+        "--quote-all-identifiers",
+        "--no-tablespaces",
+        "--no-password",
+      ],
+      // With `--verbose` it ends with its reader, too.
+      ...[
+        "--format=custom",
+        "--no-sync",
+        "--verbose",
+        `--snapshot=${await snapshot.promise}`,
+        `--file=${file}`,
+      ],
+    ],
+    environment: { ...superuserEnvironment(session), PGAPPNAME: NAME },
+    ...run.program,
+    signal,
+  });
+  if (!dumped.ok) stop.abort(/^pg_dump: error: .*/m.exec(dumped.error.stderr)?.[0] ?? "pg_dump was ended");
+  stop.abort();
+  await watching;
+  run.program.signal.throwIfAborted();
+  return dumped.ok ? null : String(stop.signal.reason);
+}

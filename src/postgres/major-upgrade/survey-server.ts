@@ -1,0 +1,152 @@
+/** What a running server has that matters for an upgrade. */
+
+import { parseJson } from "../../base/nesting.ts";
+import { PGBACKREST_ALONE } from "../../cluster/major-upgrade/former-archives.ts";
+import type { UpgradeFacts } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
+import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
+import { programSession } from "../session-settings.ts";
+
+export interface LocalServer {
+  readonly binDirectory: string;
+  readonly major: number;
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly signal: AbortSignal;
+}
+
+export interface Survey {
+  readonly facts: UpgradeFacts;
+  readonly isPrimary: boolean;
+  readonly extensions: readonly string[];
+  /** Of the catalogs, which are made anew, by the OID of their tablespace. */
+  readonly catalogBytes: ReadonlyMap<string, number>;
+  /** The file that this server has archived last. Null: none. */
+  readonly lastArchived: string | null;
+  /** `max_locks_per_transaction`. Null: it has PostgreSQL's default. */
+  readonly locks: string | null;
+  /** Those that receive from another database of this server. */
+  readonly ownSubscriptions: readonly string[];
+  /** The first few roles that are no superusers, and have code that `pg_upgrade` may run as one. */
+  readonly authors: readonly string[];
+}
+
+export const NAMED_MAX = 20;
+
+/** `vacuumdb` and autovacuum pass over partitioned tables. */
+const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM pg_class AS c
+  WHERE relkind = 'p' AND NOT relispartition AND (NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid)
+    OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = c.oid)) \\gexec`;
+
+/** `template1` first, as in `pg_upgrade`: the others are restored through it, so theirs must convert to its encoding. */
+export const DATABASES =
+  "SELECT json_agg(datname ORDER BY datname <> 'template1', oid) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+
+const SERVER_QUERY = `SELECT json_build_object(
+  'databases', (${DATABASES}),
+  'isPrimary', NOT pg_is_in_recovery(),
+  'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
+  'locks', (SELECT setting FROM pg_settings WHERE name = 'max_locks_per_transaction' AND source <> 'default'),
+  'slots', (SELECT coalesce(json_agg(slot), '[]') FROM (
+    SELECT slot_name AS name, active AS "isActive",
+      CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
+    FROM pg_replication_slots AS each WHERE slot_type = 'logical' AND NOT temporary
+      AND NOT (pg_is_in_recovery() AND to_jsonb(each) @> '{"synced": true}') ORDER BY 2, 3 DESC LIMIT ${NAMED_MAX}) slot),
+  'physicalSlots', to_json(ARRAY(SELECT slot_name FROM pg_replication_slots
+    WHERE slot_type = 'physical' AND NOT temporary AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}') ORDER BY 1)),
+  'origins', to_json(ARRAY(SELECT roname FROM pg_replication_origin WHERE roname !~ '^(guacamole|pg_\\d)' ORDER BY 1 LIMIT ${NAMED_MAX})),
+  'subscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription ORDER BY 1 LIMIT ${NAMED_MAX})),
+  'ownSubscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription
+    WHERE subenabled AND subconninfo ~ '^host=''?/' AND subslotname IN (SELECT slot_name FROM pg_replication_slots) ORDER BY 1 LIMIT ${NAMED_MAX})),
+  'archive', (SELECT CASE
+    WHEN current_setting('archive_mode') = 'off' THEN 'none'
+    WHEN current_setting('archive_library') <> '' THEN 'fixed'
+    WHEN setting ~ '^\\s*(\\S*/)?(true|:)?\\s*$' THEN 'none'
+    WHEN setting ~ '${PGBACKREST_ALONE}' THEN 'pgbackrest'
+    WHEN sourcefile LIKE '%postgresql.auto.conf' THEN 'fixed'
+    ELSE 'command' END FROM pg_settings WHERE name = 'archive_command'))::jsonb`;
+
+/** Defining a table or a view folds immutable functions, and checks the literals of domains. */
+export const AUTHORS = `SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid IN (
+  SELECT proowner FROM pg_proc WHERE provolatile = 'i' AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
+  UNION SELECT typowner FROM pg_type JOIN pg_constraint ON contypid = pg_type.oid AND contype = 'c'
+  UNION SELECT proowner FROM pg_proc JOIN pg_depend ON refclassid = 'pg_proc'::regclass AND refobjid = pg_proc.oid
+    JOIN pg_constraint ON classid = 'pg_constraint'::regclass AND objid = pg_constraint.oid AND contypid <> 0)`;
+
+const DATABASE_QUERY = `SELECT json_build_object(
+  'authors', to_json(ARRAY(${AUTHORS})),
+  'extensions', (SELECT coalesce(json_agg(extname), '[]') FROM pg_extension),
+  'home', (SELECT dattablespace::text FROM pg_database WHERE datname = current_database()),
+  'bytes', (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
+    WHERE relnamespace = 'pg_catalog'::regnamespace AND relkind = 'r' AND relname <> 'pg_largeobject'))::jsonb`;
+
+function sessionAt({ major, socketDirectory: directory, port }: LocalServer): SuperuserSession {
+  return { kind: "superuser", socket: { directory, port }, settings: programSession(major) };
+}
+
+/** The environment with which PostgreSQL's programs reach the server as its superuser. */
+export function superuserAt(server: LocalServer): Readonly<Record<string, string>> {
+  return superuserEnvironment(sessionAt(server));
+}
+
+/** @throws {Error} with the message of `psql`. */
+export async function surveyServer(server: LocalServer): Promise<Survey> {
+  const { databases, isPrimary, lastArchived, locks, ownSubscriptions, ...facts } = await ask<
+    UpgradeFacts &
+      Pick<Survey, "isPrimary" | "lastArchived" | "locks" | "ownSubscriptions"> & { databases: string[] }
+  >(server, "template1", SERVER_QUERY);
+  const extensions = new Set<string>();
+  const authors = new Set<string>();
+  const catalogBytes = new Map<string, number>();
+  for (const database of databases) {
+    const found = await ask<{ extensions: string[]; authors: string[]; home: string; bytes: number }>(
+      server,
+      database,
+      DATABASE_QUERY,
+    );
+    for (const name of found.extensions) extensions.add(name);
+    for (const name of found.authors) authors.add(name);
+    catalogBytes.set(found.home, (catalogBytes.get(found.home) ?? 0) + found.bytes);
+  }
+  return {
+    facts,
+    isPrimary,
+    extensions: [...extensions].sort(),
+    catalogBytes,
+    lastArchived,
+    locks,
+    ownSubscriptions,
+    authors: [...authors].sort().slice(0, NAMED_MAX),
+  };
+}
+
+/** In each database, those that have no statistics. @throws {Error} with the message of `psql`. */
+export async function analyzePartitioned(server: LocalServer): Promise<void> {
+  for (const database of await databasesOf(server)) await runPsql(server, database, ANALYZE_PARTITIONED);
+}
+
+/** @throws {Error} with the message of `psql`. */
+export function databasesOf(server: LocalServer): Promise<readonly string[]> {
+  return ask(server, "template1", `SELECT (${DATABASES})::jsonb`);
+}
+
+/**
+ * `pg_dumpall` reads the roles in the first of these databases. A database of another encoding would convert their names on the way in.
+ *
+ * @throws {Error} with the message of `psql`.
+ */
+export function rolesEncodingOf(server: LocalServer): Promise<string> {
+  const query = `SELECT pg_encoding_to_char(encoding) FROM pg_database WHERE datname IN ('postgres', 'template1') ORDER BY datname LIMIT 1`;
+  return runPsql(server, "template1", query);
+}
+
+async function ask<Answer>(server: LocalServer, database: string, query: string): Promise<Answer> {
+  return parseJson(await runPsql(server, database, query)) as Answer;
+}
+
+async function runPsql(server: LocalServer, database: string, script: string): Promise<string> {
+  const { binDirectory, signal } = server;
+  const asked = await psql({ binDirectory, session: { ...sessionAt(server), database }, script, signal });
+  if (!asked.ok) throw new Error(asked.error.message);
+  return asked.value.lines.join("\n");
+}

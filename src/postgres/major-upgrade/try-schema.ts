@@ -1,0 +1,184 @@
+/**
+ * Restores the roles and each database's schema into a scratch server of the new major, as `pg_upgrade` will in the pause. Its `--check`
+ * does not. Only a statement that the new major refuses is a failure: whatever else goes wrong is a notice.
+ */
+import { readFileSync } from "node:fs";
+import { mkdir, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { type ProgramResult, runProgram } from "../../system/program.ts";
+import { saidOf } from "../parameters/try-config.ts";
+import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
+import { ScratchServer } from "../scratch-server.ts";
+import { programSession } from "../session-settings.ts";
+import { dumpSchema } from "./dump-schema.ts";
+import { initdbLike, type UpgradeRun } from "./pg-upgrade.ts";
+import { databasesOf, type LocalServer, NAMED_MAX, superuserAt } from "./survey-server.ts";
+
+export interface SchemaTrial {
+  /** The parent of its new data directory is made for the trial, and removed. */
+  readonly run: UpgradeRun;
+  readonly server: LocalServer;
+  /** Whether code of roles that are no superusers may run as the superuser. */
+  readonly mayRunCode: boolean;
+  readonly clock: Clock;
+}
+
+class SchemaRefused extends Error {}
+
+const TOLD_CHARACTERS = 300;
+const TRIALS_MAX = 3;
+/** Errors of the host: connection, deadlock, resources, an operator, the system, a database in use. */
+const NO_VERDICT = /^(?:08|40|53|57|58|55006)/;
+
+/** Whatever was set for a role or a database: errors are logged in English, and no table goes into a tablespace. */
+const SESSION = {
+  log_min_messages: "error",
+  log_min_error_statement: "error",
+  log_error_verbosity: "default",
+  lc_messages: "C",
+  default_tablespace: "",
+};
+
+/**
+ * A refusal counts when a second trial repeats it. `pg_dump` reads some definitions past its snapshot, and roles and databases are dumped
+ * one after the other, so a migration beside the trial can give a dump that contradicts itself.
+ *
+ * @returns what was tried and what was not, a sentence each. @throws {Error} for people, if the new major refuses the schema.
+ */
+export async function trySchema(trial: SchemaTrial): Promise<readonly string[]> {
+  const { made, program } = trial.run;
+  const place = dirname(made.dataDirectory);
+  const refusals: string[] = [];
+  while (true) {
+    try {
+      // The dumps have the passwords of subscriptions and of user mappings.
+      await mkdir(place, { mode: 0o700 });
+      return await tryIn(place, trial);
+    } catch (error) {
+      const why = messageOf(error);
+      if (program.signal.aborted || refusals.includes(why)) throw error;
+      if (error instanceof SchemaRefused && refusals.push(why) < TRIALS_MAX) continue;
+      const cause = error instanceof SchemaRefused ? "the schema changed during every attempt" : told(why);
+      return [
+        `the schema could not be tested on PostgreSQL ${made.programs.major}, so pg_upgrade may still refuse it: ${cause}`,
+      ];
+    } finally {
+      await rm(place, { recursive: true, force: true });
+    }
+  }
+}
+
+async function tryIn(place: string, trial: SchemaTrial): Promise<readonly string[]> {
+  const { run, server, mayRunCode, clock } = trial;
+  const { binDirectory, major } = run.made.programs;
+  const [file, logFile] = [join(place, "dump"), join(place, "log")];
+  const port = server.port === 50_432 ? 50_433 : 50_432;
+  await initdbLike(run, server, { hasChecksums: false, walSegmentBytes: 16 * 2 ** 20 }, null);
+  await using scratch = startScratch(run, port, logFile);
+  if (!(await scratch.untilReady(clock))) throw new Error(saidOf(readFileSync(logFile, "utf8")));
+  const session: SuperuserSession = {
+    kind: "superuser",
+    socket: { directory: run.workDirectory, port },
+    settings: { ...programSession(major), ...SESSION },
+  };
+  const runTool = (name: string, args: readonly string[], more: object) =>
+    runProgram({ command: [join(binDirectory, name), "--no-password", ...args], ...more, ...run.program });
+
+  // A tablespace would be made in the place of the real one.
+  const roles = ["--roles-only", "--no-role-passwords", "--binary-upgrade", "--quote-all-identifiers"];
+  const dumped = await runTool("pg_dumpall", [...roles, "--no-sync", `--file=${file}`], {
+    environment: superuserAt(server),
+  });
+  if (!dumped.ok) throw new Error(dumped.error.message);
+  const made = await psql({
+    binDirectory,
+    session,
+    script: ["\\i dump"],
+    directory: place,
+    signal: run.program.signal,
+  });
+  if (!made.ok) throw failureOf(run, logFile, made, null);
+
+  const databases = await databasesOf(server);
+  const leftOut: { readonly database: string; readonly why: string }[] = [];
+  for (const database of databases) {
+    const dump = await dumpSchema({ run, server, database, file, mayRunCode });
+    if (!dump.ok) {
+      leftOut.push({ database, why: told(dump.error) });
+      continue;
+    }
+    let entry = "an object";
+    const clean = database === "template1" || database === "postgres" ? ["--clean"] : [];
+    const from = `--dbname=${database === "template1" ? "postgres" : "template1"}`;
+    const args = [...clean, "--create", "--exit-on-error", "--no-tablespaces", "--verbose", from, file];
+    const restored = await runTool("pg_restore", args, {
+      environment: superuserEnvironment(session),
+      onErrorLine(line: string) {
+        entry = /^pg_restore: creating (.*)/.exec(line)?.[1] ?? entry;
+      },
+    });
+    if (!restored.ok) throw failureOf(run, logFile, restored, `${told(entry)} in the database ${database}`);
+  }
+  return [
+    `PostgreSQL ${major} accepts the roles, and the schema of ${databases.length - leftOut.length} of ${databases.length} databases`,
+    ...[...Map.groupBy(leftOut, ({ why }) => why)].slice(0, NAMED_MAX).map(([why, all]) => {
+      const names = all.slice(0, NAMED_MAX).map(({ database }) => database);
+      return `the schema of ${names.join(", ")}${all.length > NAMED_MAX ? " and more" : ""} was not tested: ${why}`;
+    }),
+  ];
+}
+
+function startScratch({ made, workDirectory, program }: UpgradeRun, port: number, logFile: string) {
+  return new ScratchServer({
+    binDirectory: made.programs.binDirectory,
+    dataDirectory: made.dataDirectory,
+    workDirectory: dirname(made.dataDirectory),
+    name: "trial",
+    configuration: `${made.configuration}max_slot_wal_keep_size = -1\n`,
+    hba: "local all postgres trust",
+    logFile,
+    signal: program.signal,
+    // The mode for `pg_upgrade`.
+    commandLine: ["-b"],
+    settings: {
+      ...{ port: `${port}`, unix_socket_directories: workDirectory, unix_socket_permissions: "0700" },
+      // It shares the disk with the cluster's data.
+      ...{ fsync: "off", full_page_writes: "off", wal_keep_size: "0" },
+      ...{ min_wal_size: "32MB", max_wal_size: "64MB" },
+      log_line_prefix: "%e ",
+    },
+  });
+}
+
+/**
+ * The scratch server's log has the error's code, which the programs do not tell. No statement is told beyond its first literal.
+ *
+ * @param object null: the statement names it.
+ */
+function failureOf(
+  { made, old }: UpgradeRun,
+  logFile: string,
+  { error }: Extract<ProgramResult, { ok: false }>,
+  object: string | null,
+): Error {
+  const log = readFileSync(logFile, "utf8");
+  const [line, said] = /^\w{5} ERROR: +(.*?)(?: at character \d+)?$/m.exec(log) ?? [];
+  if (line === undefined || said === undefined)
+    return new Error(/\berror: .*/.exec(error.stderr)?.[0] ?? "the restore was ended");
+  if (NO_VERDICT.test(line)) return new Error(said);
+  const statement = /^\w{5} STATEMENT: +([^'\n]*)/m.exec(log)?.[1]?.trim() ?? "a role";
+  const { major, version } = made.programs;
+  // Versions of columns guard stored composite values, so nobody should remove them from the catalog.
+  const wayOut = said.includes('"pg_attver"')
+    ? `PostgreSQL ${old.programs.version} gives each new column this option, and ${version} is too old to know it. Install the newest minor version of ${major} on every host`
+    : "Change or drop it first";
+  return new SchemaRefused(
+    `PostgreSQL ${version} refuses ${object ?? told(statement)}: ${told(said)}. ${wayOut}`,
+  );
+}
+
+function told(text: string): string {
+  return text.replace(/\s+/g, " ").trim().slice(0, TOLD_CHARACTERS);
+}

@@ -1,0 +1,141 @@
+import { err, ok, type Result } from "../../base/result.ts";
+import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
+import type { FormerWays } from "../../cluster/adopt/former-starts.ts";
+import { obstaclesOf } from "../../cluster/adopt/servers.ts";
+import type { MachineRequest } from "../../cluster/machine-request.ts";
+import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file.ts";
+import { readExistingServer, writeCheckpoint } from "../../postgres/adopt/existing-server.ts";
+import { markDataDirectory, ownDirectory } from "../../postgres/data-directory.ts";
+import { directoryId, postgresIn } from "../../system/own-processes.ts";
+import {
+  closeFormerWays,
+  completeClosing,
+  findFormerWays,
+  prepareClosing,
+} from "../former-service/closing.ts";
+import type { Parts } from "../parts.ts";
+import { readPidFile } from "../postmaster.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
+import { takeOverStandby } from "./existing-standby.ts";
+import { managerOf, serviceOf } from "./other-manager.ts";
+import { hasPatroniFile } from "./patroni-files.ts";
+
+const UNDER_PATRONI =
+  ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
+
+/** Sessions are ended, and the last checkpoint takes as long as it advances. */
+const STOP_LIMIT = { deadlineMs: 60_000, whileAdvancing: true } as const;
+
+/** A PostgreSQL that ran in the data directory before guacamole came: looked at, and taken over. */
+export class ExistingData {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** @throws {RequestRefused} `not-running`, or `unavailable` with PostgreSQL's reason for letting nobody in. */
+  async describe(): Promise<ExistingServer> {
+    const { paths, installation } = this.#parts;
+    const directory = directoryId(paths.dataDirectory);
+    const file = readPidFile(paths.dataDirectory);
+    if (directory === null || file === null || postgresIn(directory, file.pid) === null)
+      throw new RequestRefused(
+        "not-running",
+        `no PostgreSQL runs in ${paths.dataDirectory}. Start it as before: its settings and rules are read from the running server`,
+      );
+    if (file.socket === null)
+      throw unavailable("the running PostgreSQL has no Unix socket (unix_socket_directories)");
+    const read = await readExistingServer(installation.binDirectory, file.socket);
+    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error.why))
+      throw unavailable(
+        "members need the database postgres, which is missing or does not allow connections. Run in another database: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
+      );
+    if (!read.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(read.error.why))
+      throw unavailable(`the running PostgreSQL cannot be read: ${read.error.why}`);
+    if (!read.ok)
+      throw unavailable(
+        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error.why}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
+      );
+    const server = read.value;
+    if (Number.parseInt(server.version, 10) !== installation.major)
+      throw unavailable(
+        `PostgreSQL ${server.version} runs there, but the programs are PostgreSQL ${installation.major}'s; set postgres.bin-dir`,
+      );
+    return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
+  }
+
+  /** As `describe`, with the refusal as a result: a standby need not run, or let guacamole in. */
+  tryDescribe(): Promise<Result<ExistingServer, string>> {
+    return this.describe().then(ok, (error: unknown) => {
+      if (error instanceof RequestRefused) return err(error.message);
+      throw error;
+    });
+  }
+
+  /** @param configFile that of the running server. */
+  formerWays(configFile?: string): Promise<FormerWays> {
+    return findFormerWays(this.#parts.paths, configFile);
+  }
+
+  /** On a host whose data is the cluster's. @throws {RequestRefused} with what stays open. */
+  async closeFormerWays(): Promise<void> {
+    try {
+      await closeFormerWays(this.#parts);
+    } finally {
+      this.#parts.configuration.apply();
+    }
+  }
+
+  /** @throws {RequestRefused} while a takeover has left a former way open. */
+  beforeStart(): Promise<void> {
+    const { paths } = this.#parts;
+    if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
+    return completeClosing(this.#parts);
+  }
+
+  /**
+   * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. A takeover that was cut
+   * short leaves a server that can be started as before, or marked data, which gets its files and has its former ways closed before the next start.
+   *
+   * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
+   */
+  async takeOver({
+    clusterId,
+    asStandby,
+    inSpec = [],
+  }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
+    const { paths, installation, data, postmaster, log } = this.#parts;
+    const contents = data.contents();
+    if (contents.kind === "absent") throw unavailable(`there is no data in ${paths.dataDirectory}`);
+    if (contents.kind === "ours" && contents.clusterId !== clusterId)
+      throw new RequestRefused("foreign", `it is the data of another cluster, ${contents.clusterId}`);
+    if (asStandby !== undefined) {
+      if (contents.kind !== "foreign") return;
+      const server = await this.tryDescribe();
+      await takeOverStandby(
+        this.#parts,
+        clusterId,
+        asStandby,
+        server.ok ? server.value.configFile : undefined,
+      );
+      return;
+    }
+    if (contents.kind !== "ours") {
+      const server = await this.describe();
+      const obstacles = obstaclesOf(server);
+      if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
+      await prepareClosing(paths, server.configFile);
+      // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
+      const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
+      if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
+      stageBaseFiles(paths, baseFilesOf(server.settings, inSpec));
+      markDataDirectory(paths.dataDirectory, clusterId);
+      log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
+    }
+    installBaseFiles(paths);
+    await closeFormerWays(this.#parts);
+    if (!(await postmaster.stop("fast", STOP_LIMIT)))
+      throw unavailable("the PostgreSQL that was running there does not shut down");
+  }
+}

@@ -1,0 +1,52 @@
+/** Finds another program that starts, stops or promotes the PostgreSQL of a data directory. It would work against guacamole. */
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
+import { isStandby } from "../../postgres/data-directory.ts";
+import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
+import { managerCommandOf, mayManage, type ProcessContext } from "../former-service/manager-command.ts";
+import { ifSeen } from "../former-service/others-files.ts";
+import { readPidFile } from "../postmaster.ts";
+
+/** The data of a directory that no cluster has marked, and who works on it. */
+export function lookAtExisting(dataDirectory: string, systemIdentifier: string): ExistingData {
+  const directory = directoryId(dataDirectory);
+  const file = readPidFile(dataDirectory);
+  const isRunning = directory !== null && file !== null && postgresIn(directory, file.pid) !== null;
+  const serves = isStandby(dataDirectory) ? "standby" : "primary";
+  return {
+    systemIdentifier,
+    serves: isRunning ? serves : null,
+    manager: managerOf(dataDirectory),
+  };
+}
+
+/** `patroni (process 123)`. Null: there is none that is known. */
+export function managerOf(dataDirectory: string): string | null {
+  for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
+    const command = managerCommandOf(readProcess(Number(pid), "cmdline")?.split("\0") ?? []);
+    if (command !== null && mayManage(command, contextOf(pid), dataDirectory))
+      return `${command.manager} (process ${pid})`;
+  }
+  return null;
+}
+
+/** Of another user's process only the command line is to be seen. */
+function contextOf(pid: string): ProcessContext {
+  const variables = ifSeen(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
+  const pairs = variables?.map(
+    (each) => [each.split("=", 1)[0] ?? "", each.slice(each.indexOf("=") + 1)] as const,
+  );
+  const directory = ifSeen(() => readlinkSync(`/proc/${pid}/cwd`));
+  return {
+    environment: pairs === undefined ? null : new Map(pairs),
+    directory,
+    root: directory === null ? "/" : `/proc/${pid}/root`,
+    isRunning: true,
+  };
+}
+
+/** The service that a process runs in, by its control group. Null: none, or the process has ended. */
+export function serviceOf(pid: number): string | null {
+  const groups = ifSeen(() => readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? "";
+  return /\/([^/\n]+\.service)(?:\/|$)/m.exec(groups)?.[1] ?? null;
+}

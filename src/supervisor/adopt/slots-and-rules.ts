@@ -1,0 +1,75 @@
+/** What this host says of its server's replication, its rules for connections, and the history of its data. Changes nothing. */
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { RuleFile } from "../../cluster/adopt/access-facts.ts";
+import type { HostFacts } from "../../cluster/adopt/host.ts";
+import { type RuleSource, resolveRules } from "../../cluster/adopt/resolve-rules.ts";
+import { readHistory } from "../../postgres/adopt/existing-standby.ts";
+import { readSlotsAndAccess, type SeenRuleFile } from "../../postgres/adopt/slots-and-access.ts";
+import { ownUser } from "../../system/system-user.ts";
+import { readPidFile } from "../postmaster.ts";
+import { unavailable } from "../socket/refused.ts";
+
+/**
+ * @param isRunning a server runs there, and lets guacamole in.
+ * @throws {RequestRefused} if that server does not answer after all: a plan without it would look complete.
+ */
+export async function readSlotsAndRules(
+  binDirectory: string,
+  dataDirectory: string,
+  isRunning: boolean,
+): Promise<Pick<HostFacts, "slots" | "access" | "history">> {
+  const hasData = existsSync(join(dataDirectory, "global", "pg_control"));
+  const history = hasData ? await readHistory(binDirectory, dataDirectory) : null;
+  const socket = isRunning ? (readPidFile(dataDirectory)?.socket ?? null) : null;
+  if (socket === null) return { slots: null, access: null, history };
+  const read = await readSlotsAndAccess(binDirectory, socket);
+  if (!read.ok) throw unavailable(`its slots and pg_hba.conf rules could not be read: ${read.error}`);
+  const { slots, access, hba, ident, loadedAtMs } = read.value;
+  return {
+    slots,
+    access: {
+      ...access,
+      hba: readRuleFile(hba, loadedAtMs),
+      ident: readRuleFile(ident, loadedAtMs),
+      systemUser: ownUser().username,
+    },
+    history,
+  };
+}
+
+function readRuleFile({ path, errors }: SeenRuleFile, loadedAtMs: number): RuleFile {
+  const { lines, faults, included } = resolveRules(path, FILES);
+  const refused = errors.map(({ file, line, text }) => ({
+    place: `${file ?? path}:${line}`,
+    text: `PostgreSQL would not load this, and still uses the rules that it loaded earlier: ${text}`,
+  }));
+  const isEdited = (file: string) => (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0) > loadedAtMs;
+  return {
+    lines,
+    faults: refused.length > 0 ? refused : faults,
+    included,
+    edited: [path, ...included].filter(isEdited),
+  };
+}
+
+const FILES: RuleSource = {
+  pathOf: (name, from) => resolve(dirname(from), name),
+  read: (path) => tried(() => (existsSync(path) ? readFileSync(path, "utf8") : null)),
+  list: (path) =>
+    tried(() =>
+      readdirSync(path)
+        .map((name) => join(path, name))
+        .filter((file) => statSync(file, { throwIfNoEntry: false })?.isDirectory() !== true),
+    ),
+};
+
+function tried<T>(read: () => T): Result<T, string> {
+  try {
+    return ok(read());
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}

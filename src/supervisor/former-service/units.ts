@@ -1,0 +1,226 @@
+/** Finds the services of systemd that start PostgreSQL on a data directory, or a manager for it. Any user may ask systemd. */
+
+import { existsSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { FormerUnit } from "../../cluster/adopt/former-starts.ts";
+import { runProgram } from "../../system/program.ts";
+import { debianClusterOf } from "./configurations.ts";
+import { managerCommandOf, mayManage, optionIn, type ProcessContext, placeOf } from "./manager-command.ts";
+import { isSamePlace, textIn } from "./others-files.ts";
+
+const ANSWER_MS_MAX = 10_000;
+const STARTERS = ["WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "TriggeredBy"];
+const PROPERTIES = [
+  ...[
+    "Id",
+    "LoadState",
+    "ActiveState",
+    "UnitFileState",
+    "FragmentPath",
+    "MainPID",
+    "Restart",
+    "RemainAfterExit",
+  ],
+  ...["ExecStart", "ExecStop", "Environment", "EnvironmentFiles", "WorkingDirectory", ...STARTERS],
+];
+
+/** What a unit is recognised by. */
+export interface UnitSigns {
+  readonly dataDirectory: string;
+  /** Its configuration files elsewhere. */
+  readonly configFiles: readonly string[];
+  /** Units that were seen to run its server. */
+  readonly known: readonly string[];
+  /** The server that runs there, if guacamole did not start it. */
+  readonly server: { readonly unit: string; readonly pids: readonly number[] } | null;
+}
+
+/** The properties of all loaded services: systemd loads each one that runs, or that anything would start. */
+export async function showServices(): Promise<Result<string, string>> {
+  if (!existsSync("/run/systemd/system")) return ok("");
+  const asked = await runProgram({
+    command: ["systemctl", "show", "--all", `--property=${PROPERTIES.join(",")}`, "*.service"],
+    environment: process.env,
+    keepsAllOutput: true,
+    deadlineMs: ANSWER_MS_MAX,
+  });
+  return asked.ok ? ok(asked.value.stdout) : err(asked.error.message);
+}
+
+/** @param shown as from `showServices`. */
+export function formerUnitsIn(shown: string, signs: UnitSigns): readonly FormerUnit[] {
+  return shown.split("\n\n").flatMap((block) => {
+    const all = (name: string) =>
+      block
+        .split("\n")
+        .flatMap((line) => (line.startsWith(`${name}=`) ? line.slice(name.length + 1) || [] : []));
+    const one = (name: string) => all(name)[0] ?? "";
+    const name = one("Id");
+    if (name === "" || ["masked", "not-found"].includes(one("LoadState"))) return [];
+    const isActive = !["inactive", "failed"].includes(one("ActiveState"));
+    const mainPid = Number(one("MainPID"));
+    // A server that somebody started by hand is in the control group of sshd or cron, whose main process is another.
+    const runsServer =
+      isActive && signs.server?.unit === name && (mainPid === 0 || signs.server.pids.includes(mainPid));
+    const runs =
+      whatItRuns(name, all, signs) ?? (runsServer || signs.known.includes(name) ? "postgres" : null);
+    if (runs === null) return [];
+    const starters = STARTERS.flatMap((property) => one(property).split(" ")).filter((each) => each !== "");
+    // systemd makes a unit of each script in /etc/init.d, and `disable` works for these, too.
+    const isEnabled =
+      /^enabled/.test(one("UnitFileState")) || (one("UnitFileState") === "generated" && starters.length > 0);
+    return [
+      {
+        name,
+        runs,
+        file: one("FragmentPath"),
+        isEnabled,
+        startedBy: starters.filter((starter) => !(isEnabled && starter.endsWith(".target"))),
+        isActive,
+        restart: one("Restart"),
+        stopsLater: one("RemainAfterExit") === "yes" && all("ExecStop").length > 0,
+      },
+    ];
+  });
+}
+
+type Property = (name: string) => readonly string[];
+
+function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["runs"] | null {
+  const environment = new Map(wordsOf(all("Environment").join(" ")).flatMap(assignmentIn));
+  let isWhole = true;
+  for (const file of all("EnvironmentFiles").map((each) => each.replace(/ \(ignore_errors=\w+\)$/, ""))) {
+    const text = textIn(file);
+    if (text === null && existsSync(file)) isWhole = false;
+    for (const line of text?.split("\n") ?? []) assign(environment, wordsOf(line));
+  }
+  const directory = all("WorkingDirectory")[0]?.replace(/^[!-]/, "") ?? "/";
+  const context: ProcessContext = {
+    environment: isWhole ? environment : null,
+    directory: directory.startsWith("/") ? directory : null,
+    root: "/",
+    isRunning: false,
+  };
+  for (const command of commandsOf(all("ExecStart"), environment)) {
+    const managing = managerCommandOf(command);
+    if (managing !== null && mayManage(managing, context, signs.dataDirectory)) return managing.manager;
+    if (startsServer(command, context, signs))
+      return name.startsWith("postgresql@") && isDebians(command) ? "debian" : "postgres";
+  }
+  return null;
+}
+
+/** What a unit may run, also from a shell script. Variables that a script sets are in `environment` by then. */
+function* commandsOf(
+  starts: readonly string[],
+  environment: Map<string, string>,
+): Generator<readonly string[]> {
+  const linesOf = function* (text: string) {
+    for (const line of text.replaceAll("\\\n", " ").split("\n")) {
+      const words = wordsOf(line).flatMap((each) => expand(each, environment));
+      yield* unwrapped(assign(environment, words), environment);
+    }
+  };
+  for (const start of starts) {
+    const line = /argv\[\]=(.*) ; ignore_errors=/.exec(start)?.[1] ?? "";
+    if (line.startsWith("/etc/init.d/repmgrd ")) {
+      yield debiansRepmgrd();
+      continue;
+    }
+    for (const command of linesOf(line)) {
+      yield command;
+      const script = command[0]?.startsWith("/") === true ? textIn(command[0]) : null;
+      if (script !== null && /^#!.*sh\b/.test(script)) yield* linesOf(script);
+    }
+  }
+}
+
+/** Its script is enabled with the package, and does nothing until this file says so. */
+function debiansRepmgrd(): readonly string[] {
+  const said = new Map<string, string>();
+  for (const line of textIn("/etc/default/repmgrd")?.split("\n") ?? []) assign(said, wordsOf(line));
+  return /^y/i.test(said.get("REPMGRD_ENABLED") ?? "")
+    ? ["repmgrd", "-f", said.get("REPMGRD_CONF") ?? ""]
+    : [];
+}
+
+const WRAPPER =
+  /^(env|exec|(ba|da)?sh|su|sudo|runuser|setpriv|nice|ionice|nohup|numactl|taskset|source|cd|\.)$/;
+
+/** Where a program runs another one, that may begin at any later word, or inside one. */
+function unwrapped(
+  words: readonly string[],
+  environment: Map<string, string>,
+): readonly (readonly string[])[] {
+  if (!WRAPPER.test(basename(words[0] ?? ""))) return [words];
+  const inner = words.slice(1).flatMap((each) => (each.includes(" ") ? wordsOf(each) : [each]));
+  for (const assignment of inner.flatMap(assignmentIn)) environment.set(...assignment);
+  return inner.map((_, at) => inner.slice(at));
+}
+
+function isDebians([program = ""]: readonly string[]): boolean {
+  return basename(program) === "pg_ctlcluster";
+}
+
+function startsServer(command: readonly string[], context: ProcessContext, signs: UnitSigns): boolean {
+  const [program = "", ...args] = command;
+  const { dataDirectory, configFiles } = signs;
+  const says = (text: string) => ` ${args.join(" ")} `.includes(` ${text} `);
+  const isStart = says("start") || says("restart");
+  if (isDebians(command)) {
+    const clusters = configFiles.map(debianClusterOf);
+    return (
+      isStart && clusters.some(({ version, name }) => [..." -/"].some((by) => says(version + by + name)))
+    );
+  }
+  // A user and a database may have that name, too.
+  const isServer =
+    /bin\/(postgres|postmaster)$/.test(program) ||
+    (/^(postgres|postmaster)$/.test(program) && /^-D/.test(args[0] ?? ""));
+  if (!(isServer || (basename(program) === "pg_ctl" && isStart))) return false;
+  // systemd shows arguments without their quotes.
+  if (says(dataDirectory)) return true;
+  const file = /config[-_]file=(\S+)/.exec(args.join(" "))?.[1];
+  const named = optionIn(args, "-D", "--pgdata") ?? context.environment?.get("PGDATA");
+  const [config, directory] = [file, named].map((path) =>
+    path === undefined ? null : placeOf(path, context),
+  );
+  return (
+    (directory != null &&
+      [dataDirectory, ...configFiles.map(dirname)].some((own) => isSamePlace(directory, own))) ||
+    (config != null &&
+      [join(dataDirectory, "postgresql.conf"), ...configFiles].some((own) => isSamePlace(config, own)))
+  );
+}
+
+/** Splits as a shell does, as far as paths and assignments need it. */
+function wordsOf(line: string): readonly string[] {
+  const words = line.match(/(?:"[^"]*"|'[^']*'|[^\s"';])+/g) ?? [];
+  const comment = words.findIndex((each) => each.startsWith("#"));
+  return words
+    .slice(0, comment < 0 ? undefined : comment)
+    .map((each) => each.replace(/"([^"]*)"|'([^']*)'/g, "$1$2"));
+}
+
+/** A bare `$NAME` may stand for several words. */
+function expand(text: string, environment: ReadonlyMap<string, string>): readonly string[] {
+  const expanded = text.replace(
+    /\$\{(\w+)\}|\$(\w+)/g,
+    (all, braced, bare) => environment.get(braced ?? bare) ?? all,
+  );
+  return /^\$\w+$/.test(text) && !existsSync(expanded) ? wordsOf(expanded) : [expanded];
+}
+
+function assignmentIn(text: string): readonly (readonly [string, string])[] {
+  const [, name, value = ""] = /^(\w+)=(.*)$/s.exec(text) ?? [];
+  return name === undefined ? [] : [[name, value]];
+}
+
+/** Takes the assignments that a line begins with. @returns the command after them. */
+function assign(environment: Map<string, string>, words: readonly string[]): readonly string[] {
+  const [first = "", ...rest] = words;
+  const [assignment] = assignmentIn(first);
+  if (assignment !== undefined) environment.set(...assignment);
+  return assignment !== undefined || first === "export" ? assign(environment, rest) : words;
+}

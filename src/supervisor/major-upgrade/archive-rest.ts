@@ -1,0 +1,88 @@
+/** The old major's last WAL. A planned stop does not wait for a slow archiver, and no server of that major runs afterwards. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { formatDuration } from "../../base/duration.ts";
+import { WAL_FILE } from "../../cluster/backup/archive.ts";
+import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
+import { readArchiveMarks } from "../../postgres/backup/archive-status.ts";
+import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
+import { runProgram, serverEnvironment } from "../../system/program.ts";
+import type { UpgradeJob } from "./upgrade-job.ts";
+
+const WAITING_MAX = 8;
+
+/** Beside the running server. @throws {Error} if writes would pause for long, or if only this host has WAL that the archive lacks. */
+export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): Promise<void> {
+  const { length } = isPrimary ? (await waitingWal(job)).waiting : [];
+  if (length > WAITING_MAX)
+    throw new Error(
+      `${length} WAL files are waiting to be archived, which would prolong the downtime. Wait until archiving has caught up`,
+    );
+  const [kept] = (await job.inherited.unarchived.list()).files;
+  if (kept !== undefined)
+    throw new Error(
+      `${kept.wal} from this member's time as primary may not be archived yet. Try again once a later WAL file has been archived`,
+    );
+}
+
+/** Of a primary, in their order. `earlier`: those among them that it has from an earlier one. */
+async function waitingWal({ paths, inherited }: UpgradeJob) {
+  const walDirectory = join(paths.dataDirectory, "pg_wal");
+  const earlier = (await inherited.list()).map(({ wal }) => wal);
+  const ready = [...readArchiveMarks(walDirectory)].flatMap(([wal, mark]) =>
+    mark === "ready" && WAL_FILE.test(wal) ? wal : [],
+  );
+  const waiting = [...new Set([...earlier, ...ready])].filter((wal) => existsSync(join(walDirectory, wal)));
+  return { earlier, waiting: waiting.sort() };
+}
+
+/**
+ * Call it for the stopped primary.
+ *
+ * @returns what an operator must know, a sentence each.
+ * @throws {Error} if the archive lacks a file, and does not take it.
+ */
+export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
+  const { paths, inherited, configuration, clock, signal } = job;
+  const { dataDirectory, postgresLogFile: logFile } = paths;
+  const { earlier, waiting } = await waitingWal(job);
+  const archiveCommand = waiting.length === 0 ? "" : await commandInForce(job);
+  if (archiveCommand === "") return [];
+  const restoreCommand = configuration.effective?.parameters?.[USED_BY_GUACAMOLE];
+  const fromMs = clock.nowMs();
+  const notes: string[] = [];
+  for (const wal of waiting) {
+    signal.throwIfAborted();
+    const answer = restoreCommand === undefined ? null : await inherited.archive.ask({ wal, restoreCommand });
+    const failure =
+      answer === "other"
+        ? `the archive has ${wal} with other contents`
+        : answer === "same"
+          ? null
+          : await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile, signal });
+    if (failure === null) inherited.mark({ kind: "mark-wal", wal, as: "archived" });
+    // Many commands refuse a file that an earlier primary has archived.
+    else if (answer !== "absent" && earlier.includes(wal))
+      notes.push(`WAL of an earlier primary was not archived: ${failure}`);
+    else throw new Error(`the old version's last WAL is not archived: ${failure}`);
+  }
+  const took = formatDuration(Math.round(clock.nowMs() - fromMs));
+  return [...notes, `the old version's last WAL was archived in ${took}`];
+}
+
+/** Wherever it is set. Empty: there is none. */
+async function commandInForce({ installation, configuration, paths, signal }: UpgradeJob): Promise<string> {
+  const asked = await runProgram({
+    command: [
+      join(installation.binDirectory, "postgres"),
+      "-C",
+      "archive_command",
+      ...configuration.commandLine(),
+    ],
+    environment: serverEnvironment(process.env, paths.dataDirectory),
+    signal,
+  });
+  if (!asked.ok) throw new Error(`archive_command cannot be read: ${asked.error.message}`);
+  return asked.value.stdout.trim();
+}

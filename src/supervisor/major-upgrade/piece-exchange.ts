@@ -1,0 +1,43 @@
+import type { Clock } from "../../base/clock.ts";
+import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
+
+const WAIT_MS_MAX = 2_000;
+const POLL_MS = 2;
+
+/** A standby's supervisor reaches no other host, so its member brings it the primary's files, piece by piece. */
+export class PieceExchange {
+  #wanted: { readonly place: PiecePlace; readonly given: PromiseWithResolvers<Buffer> } | null = null;
+
+  /** A file, or the bundle for an empty path. */
+  async *read(path: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+    for (let offset = 0; ; ) {
+      signal.throwIfAborted();
+      const given = Promise.withResolvers<Buffer>();
+      const giveUp = () => given.reject(signal.reason);
+      signal.addEventListener("abort", giveUp);
+      this.#wanted = { place: { path, offset }, given };
+      const piece = await given.promise.finally(() => {
+        signal.removeEventListener("abort", giveUp);
+        if (this.#wanted?.given === given) this.#wanted = null;
+      });
+      if (piece.length === 0) return;
+      offset += piece.length;
+      yield piece;
+    }
+  }
+
+  /** One that is not wanted, because another member process has brought it, is dropped. */
+  give({ path, offset, data }: PiecePlace & { readonly data: string }): void {
+    const wanted = this.#wanted;
+    if (wanted?.place.path !== path || wanted.place.offset !== offset) return;
+    this.#wanted = null;
+    wanted.given.resolve(Buffer.from(data, "base64"));
+  }
+
+  /** Null: none is wanted soon. */
+  async next(isWorking: () => boolean, clock: Clock): Promise<PiecePlace | null> {
+    const untilMs = clock.nowMs() + WAIT_MS_MAX;
+    while (this.#wanted === null && isWorking() && clock.nowMs() < untilMs) await clock.sleep(POLL_MS);
+    return this.#wanted?.place ?? null;
+  }
+}

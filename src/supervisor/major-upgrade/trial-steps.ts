@@ -1,0 +1,196 @@
+/** The standbys' step before any session ends, with the code of the real one. Its data is a stand-in that lies on this host's own disks. */
+
+import { readlinkSync, realpathSync } from "node:fs";
+import { cp, mkdir, readdir, rm, symlink } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
+import { unlessMissing } from "../../disk/missing.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { ensureStandbySignal, majorOfData, removeStandbySignal } from "../../postgres/data-directory.ts";
+import { describeUpgraded, type Manifest, writeBundle } from "../../postgres/major-upgrade/bundle.ts";
+import { askAlone, initdbLike, type UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
+import { modesOf } from "../../postgres/major-upgrade/relation-files.ts";
+import { relink } from "../../postgres/major-upgrade/relink.ts";
+import { superuserAt } from "../../postgres/major-upgrade/survey-server.ts";
+import { saidOf } from "../../postgres/parameters/try-config.ts";
+import { ScratchServer } from "../../postgres/scratch-server.ts";
+import { linksOf, mappingOption, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
+import { runProgram } from "../../system/program.ts";
+import { whyNoRoomBeside } from "../replication/clone-room.ts";
+import { upgradeAndBundle } from "./data-steps.ts";
+import { runOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
+import {
+  IN_TABLESPACE,
+  presentWalOf,
+  putInPlace,
+  rehearsedWalOf,
+  removeLinkedData,
+  removeNewData,
+  removeStandIn,
+  sealTablespaces,
+  standInFor,
+  upgradePlaces,
+  upgradeWalOf,
+} from "./upgrade-places.ts";
+
+/**
+ * Bundles the empty data of `initdb`, relinks it with one file of each database of the running server, and lets it change places. No server
+ * starts on it, so nothing writes into those files.
+ */
+export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<void> {
+  const { paths, signal } = job;
+  const { newDirectory, bundleFile } = upgradePlaces(paths);
+  const standIn = standInFor(paths);
+  try {
+    const { manifest, synced } = await describeUpgraded(paths.dataDirectory, newDirectory, control, 0n);
+    await synced;
+    const { links, directories: homes } = await samplesOf(paths.dataDirectory);
+    const directories = [...manifest.directories, ...homes];
+    const bundleHash = await writeBundle(bundleFile, newDirectory, { ...manifest, directories, links });
+    const wal = presentWalOf(paths);
+    const walDirectory = wal && join(rehearsedWalOf(wal), "wal");
+    await relink({
+      oldDirectory: paths.dataDirectory,
+      newDirectory: upgradePlaces(standIn).newDirectory,
+      walDirectory: walDirectory && upgradeWalOf(walDirectory),
+      bundleHash,
+      read: () => piecesOf(bundleFile),
+      signal,
+    });
+    putInPlace(standIn, walDirectory, () => undefined);
+  } catch (cause) {
+    const hint = messageOf(cause).includes("EXDEV")
+      ? `. Hard links cannot cross file systems: replace the symbolic link with the files that it points to, or have the standby cloned again with --clone`
+      : "";
+    throw new Error(`a test of linking the standbys' files failed: ${messageOf(cause)}${hint}`, { cause });
+  }
+  await removeStandIn(paths);
+}
+
+/** A directory in each tablespace, and one file of each database there, with a new name on the disk on which the upgrade would link it. */
+async function samplesOf(dataDirectory: string): Promise<Pick<Manifest, "directories" | "links">> {
+  const major = majorOfData(dataDirectory);
+  const homes = linksOf(dataDirectory).flatMap((link) => {
+    const own = join("pg_tblspc", basename(link));
+    return versionDirectoriesOf(link, major).map((each) => ({
+      old: join(own, basename(each)),
+      made: join(own, IN_TABLESPACE),
+    }));
+  });
+  const links: Manifest["links"][number][] = [];
+  for (const { old, made } of [{ old: "base", made: "base" }, ...homes])
+    for (const database of await numberedIn(join(dataDirectory, old)))
+      for (const file of (await numberedIn(join(dataDirectory, old, database))).slice(0, 1))
+        links.push({ from: join(old, database, file), path: join(made, `${database}.sample`), mark: null });
+  return { directories: homes.map(({ made }) => made), links };
+}
+
+/** The lowest first, which are the least likely to be dropped now. */
+async function numberedIn(directory: string): Promise<readonly string[]> {
+  const names = (await unlessMissing(readdir(directory))) ?? [];
+  return [...Uint32Array.from(names.filter((name) => /^\d+$/.test(name))).sort()].map(String);
+}
+
+async function* piecesOf(file: string): AsyncGenerator<Buffer> {
+  for await (const piece of Bun.file(file).stream()) yield Buffer.from(piece);
+}
+
+/** Upgrades a base backup of this host's server as the primary would, then once more as a standby would, starts that, and removes it. */
+export async function rehearse(job: UpgradeJob): Promise<StepResult> {
+  const { paths, installation, request, clock, signal } = job;
+  const standIn = standInFor(paths);
+  const { dataDirectory: copy } = standIn;
+  const { newDirectory, bundleFile } = upgradePlaces(standIn);
+  const run = runOf(job, [copy, newDirectory]);
+  await copyServer(job, copy);
+  await recoverCopy(run);
+  const walDirectory = await moveWalOut(job, copy);
+  const newWal = walDirectory && upgradeWalOf(walDirectory);
+  await initdbLike(run, serverOf(job), await controlOf(installation, copy), newWal);
+  const { made, notes, manifest } = await upgradeAndBundle(job, run);
+  await removeLinkedData(copy, request.to, [newDirectory, newWal]);
+  const fromMs = clock.nowMs();
+  // The primary's linked files were those of the copy.
+  const origins = new Map(manifest.links.map(({ path, from }) => [path, join(copy, from)]));
+  await relink({
+    oldDirectory: copy,
+    newDirectory,
+    walDirectory: newWal,
+    bundleHash: made.bundleHash,
+    read: (path) => piecesOf(origins.get(path) ?? bundleFile),
+    signal,
+  });
+  putInPlace(standIn, walDirectory, () => undefined);
+  const tookMs = made.tookMs + Math.round(clock.nowMs() - fromMs);
+  await startAsStandby(job, run, copy);
+  await removeNewData(paths, null);
+  return { made: { ...made, tookMs }, notes };
+}
+
+async function copyServer(job: UpgradeJob, copy: string): Promise<void> {
+  const { dataDirectory } = job.paths;
+  const server = serverOf(job);
+  const lack = await whyNoRoomBeside(dataDirectory);
+  if (lack !== null) throw new Error(lack);
+  await mkdir(dirname(copy), { mode: 0o700 });
+  const mappings = linksOf(dataDirectory).map((link) =>
+    mappingOption(readlinkSync(link), join(realpathSync(link), IN_TABLESPACE)),
+  );
+  const copied = await runProgram({
+    command: [
+      join(server.binDirectory, "pg_basebackup"),
+      ...[`--pgdata=${copy}`, ...mappings, "--checkpoint=fast", "--no-password", "--no-manifest"],
+    ],
+    environment: { ...superuserAt(server), PGOPTIONS: "" },
+    ...job.program,
+  });
+  if (!copied.ok) throw new Error(copied.error.message);
+  removeStandbySignal(copy);
+}
+
+/** WAL names a new tablespace by its path, which is the running server's. Without a link to it, recovery ends before it writes there. */
+async function recoverCopy(run: UpgradeRun): Promise<void> {
+  sealTablespaces(run.old.dataDirectory, true);
+  try {
+    await askAlone(run, "old", "SELECT");
+  } catch (error) {
+    if (!messageOf(error).includes("pg_tblspc/")) throw error;
+    throw new Error(
+      "a tablespace was created since the last checkpoint, so the copy cannot be recovered on this host. Run CHECKPOINT on the primary, and repeat the trial upgrade",
+      { cause: error },
+    );
+  }
+  sealTablespaces(run.old.dataDirectory, false);
+}
+
+/**
+ * To the disk of the member's WAL, only now that the last checkpoint is all of it: the WAL of a backup that takes hours could fill that disk.
+ *
+ * @returns as `presentWalOf`: inside the copy's WAL directory if the member's cannot be renamed.
+ */
+async function moveWalOut({ paths }: UpgradeJob, copy: string): Promise<string | null> {
+  const wal = presentWalOf(paths);
+  if (wal === null) return null;
+  const [link, place] = [join(copy, "pg_wal"), join(rehearsedWalOf(wal), "wal")];
+  await mkdir(place, { recursive: true, mode: modesOf(copy).directory });
+  await cp(link, place, { recursive: true });
+  await rm(link, { recursive: true });
+  await symlink(place, link);
+  return wal === realpathSync(join(paths.dataDirectory, "pg_wal")) ? place : join(place, "wal");
+}
+
+async function startAsStandby(job: UpgradeJob, { made }: UpgradeRun, dataDirectory: string): Promise<void> {
+  const { binDirectory, major } = made.programs;
+  const said: string[] = [];
+  ensureStandbySignal(dataDirectory);
+  await using server = new ScratchServer({
+    ...{ binDirectory, dataDirectory, signal: job.signal },
+    workDirectory: dirname(dataDirectory),
+    name: "standby",
+    configuration: job.configuration.renderAlone(major, dataDirectory),
+    settings: { hot_standby: "on", restore_command: "", unix_socket_directories: "." },
+    onErrorLine: (line) => said.push(line),
+  });
+  if (!(await server.untilReady(job.clock)))
+    throw new Error(`the relinked copy does not start as a standby: ${saidOf(said.join("\n"))}`);
+}

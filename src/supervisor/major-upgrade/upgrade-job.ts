@@ -1,0 +1,103 @@
+import { lstatSync, realpathSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { formatLsn } from "../../base/lsn.ts";
+import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
+import type { UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
+import type { LocalServer } from "../../postgres/major-upgrade/survey-server.ts";
+import { wayOutInImage } from "../../postgres/stock-image.ts";
+import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import type { JobProgram } from "../../system/program.ts";
+import type { InheritedWal } from "../backup/inherited-wal.ts";
+import type { Parts } from "../parts.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
+import { upgradePlaces } from "./upgrade-places.ts";
+
+/** What each step of an upgrade works with. A step throws an error for people. */
+export interface UpgradeJob extends Parts {
+  readonly request: SupervisorRequest<"begin-upgrade-step">;
+  readonly inherited: InheritedWal;
+  readonly signal: AbortSignal;
+  readonly program: JobProgram;
+}
+
+export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
+
+/** Those of the new major. */
+export function newPrograms({ installation, request: { to } }: UpgradeJob): Installation {
+  const found = installation.ofMajor(to);
+  if (found.ok) return found.value;
+  const inImage = wayOutInImage(to);
+  if (inImage !== null) throw new Error(`PostgreSQL ${to} is not installed: ${inImage}`);
+  throw new Error(
+    `PostgreSQL ${to} is not installed. It is looked for in /usr/lib/postgresql, /usr/pgsql-*, beside postgres.bin-dir and in guacamole's PATH`,
+  );
+}
+
+/** For the member's own data, or for a copy. */
+export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
+  const { paths, installation, configuration, program } = job;
+  const { newDirectory } = upgradePlaces(paths);
+  const side = (programs: Installation, dataDirectory: string) => ({
+    programs,
+    dataDirectory,
+    configuration: configuration.renderAlone(programs.major, dataDirectory),
+  });
+  return {
+    old: side(installation, copy?.[0] ?? paths.dataDirectory),
+    made: side(newPrograms(job), copy?.[1] ?? newDirectory),
+    workDirectory: paths.stateDirectory,
+    onOutputLine: (text) => job.log.info("log.line", { source: "upgrade", text }),
+    isCopy: copy !== undefined,
+    program,
+  };
+}
+
+/** The member's running server. */
+export function serverOf({
+  configuration,
+  postmaster,
+  installation,
+  data,
+  signal,
+}: Pick<UpgradeJob, "configuration" | "postmaster" | "installation" | "data" | "signal">): LocalServer {
+  const place = postmaster.place ?? configuration.effective;
+  if (place === null || !data.isRunning) throw new Error("PostgreSQL is not running");
+  const { socketDirectory, port } = place;
+  const { binDirectory, major } = installation;
+  return { binDirectory, major, socketDirectory, port, signal };
+}
+
+/** The old directory is renamed and removed in the end, with all that the new one would have in there. */
+export function requireLinksOutside(dataDirectory: string): void {
+  const wal = join(dataDirectory, "pg_wal");
+  const places = [
+    ...tablespacesOf(dataDirectory),
+    ...(lstatSync(wal).isSymbolicLink() ? [realpathSync(wal)] : []),
+  ];
+  const inside = places.find((place) => isWithin(place, dataDirectory));
+  if (inside !== undefined)
+    throw new Error(
+      `${inside} is a tablespace or the WAL directory, and lies inside the data directory. Move it out first`,
+    );
+}
+
+/** The data is stopped at the old primary's shutdown checkpoint. Two servers with that checkpoint have replayed the same WAL. */
+export async function requireEnded({ request, paths, installation, data }: UpgradeJob): Promise<ControlData> {
+  data.requireStopped();
+  data.requireTrusted("it is not upgraded");
+  data.refuseOther("it is not upgraded");
+  requireLinksOutside(paths.dataDirectory);
+  requireMovable(paths.dataDirectory);
+  const control = await controlOf(installation, paths.dataDirectory);
+  const { state, checkpointLsn } = control;
+  if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)
+    throw new Error(
+      `it did not shut down at the primary's last checkpoint: pg_control says '${state}' at ${formatLsn(checkpointLsn)}`,
+    );
+  // A server that was killed after that checkpoint leaves it, and `pg_upgrade` would then try a start without our socket directory.
+  rmSync(join(paths.dataDirectory, "postmaster.pid"), { force: true });
+  return control;
+}

@@ -1,0 +1,126 @@
+import { describe, expect, test } from "bun:test";
+import { ok } from "../../../../src/base/result.ts";
+import { needsOf, planEquipment } from "../../../../src/cluster/adopt/equipment.ts";
+import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-server.ts";
+import type { OwnSettings, Takeover } from "../../../../src/cluster/adopt/host.ts";
+import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
+import { differingNames } from "../../../../src/supervisor/adopt/environment.ts";
+import { readEquipment } from "../../../../src/supervisor/adopt/equipment.ts";
+import { setting } from "../../../support/adopt/host-facts.ts";
+import { takeoverOf } from "../../../support/adopt/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
+
+const OWN: OwnSettings = {
+  defaults: { max_slot_wal_keep_size: "4GB" },
+  primary: { port: "5432", listen_addresses: "0.0.0.0", unix_socket_directories: "/run/postgresql" },
+  standby: {},
+  logFile: "/data.guacamole/postgresql.log",
+  whyNoPort: "EADDRINUSE",
+  canMakeSocket: true,
+};
+
+const UNLIMITED: ExistingParameter = {
+  name: "max_slot_wal_keep_size",
+  setting: "-1",
+  unit: "MB",
+  type: "integer",
+  choices: null,
+};
+
+const settings = (values: Record<string, string>) => ({
+  settings: Object.entries(values).map(([name, value]) => setting(name, value)),
+});
+
+function layersOf(takeover: Takeover) {
+  const { cluster, members = {} } =
+    planParameters(takeover).spec?.(takeover.state.spec).postgres?.parameters ?? {};
+  return { cluster, members: takeover.state.members.map(({ id }) => members[id]) };
+}
+
+describe("the parameters of a takeover", () => {
+  test("stay a standby's own, unless they would break the cluster once it is the primary", () => {
+    const primary = settings({
+      shared_buffers: "8GB",
+      archive_mode: "on",
+      archive_command: "cp",
+      port: "5432",
+    });
+    const standby = settings({
+      shared_buffers: "2GB",
+      archive_mode: "off",
+      archive_command: "",
+      max_connections: "500",
+      default_transaction_read_only: "on",
+      restore_command: "fetch",
+    });
+    expect(layersOf(takeoverOf(primary, [standby, null]))).toEqual({
+      cluster: { shared_buffers: "8GB", archive_mode: "on", archive_command: "cp", restore_command: "fetch" },
+      members: [undefined, { shared_buffers: "2GB" }, undefined],
+    });
+  });
+
+  test("give no other member a command that removes WAL from the archive", () => {
+    const own = { archive_cleanup_command: "pg_archivecleanup /wal %r" };
+    expect(layersOf(takeoverOf(settings(own)))).toEqual({
+      cluster: undefined,
+      members: [own, undefined, undefined],
+    });
+  });
+
+  test("keep WAL without a limit where there are slots; elsewhere the limit is named", () => {
+    const limits = (slots: Takeover["server"]["slots"]) =>
+      planParameters(
+        takeoverOf({ slots, parameters: [UNLIMITED] }, [null, null], [{ own: OWN }]),
+      ).changes?.filter(({ subject }) => subject === UNLIMITED.name);
+    expect(limits([])).toMatchObject([{ before: "-1", after: "4GB" }]);
+    expect(limits([{ name: "barman", isLogical: false, usedBy: null }])).toEqual([]);
+  });
+
+  test("are shown without passwords", () => {
+    const primary = settings({ "app.api_token": "hush", archive_command: "put postgres://u:hush@h" });
+    const standby = settings({ primary_conninfo: "host=a password=hush" });
+    const { changes } = planParameters(takeoverOf(primary, [standby, null]));
+    expect(changes?.map(({ subject }) => subject)).toContain("primary_conninfo");
+    expect(JSON.stringify(changes)).not.toContain("hush");
+  });
+
+  test("name the addresses that clients lose, and a port or a socket that the server could not have", () => {
+    const server = settings({
+      port: "5432",
+      listen_addresses: "*",
+      unix_socket_directories: "/var/run/postgresql, /tmp",
+    });
+    const facts = [{ own: OWN }, { own: OWN }, { own: { ...OWN, whyNoPort: null, canMakeSocket: false } }];
+    const { warnings, obstacles } = planParameters(takeoverOf(server, [null, null], facts));
+    expect(warnings?.join()).toContain(wording("by-any-more", `IPv6, ${wording("socket-in", "/tmp")}`));
+    expect(obstacles).toEqual([
+      expect.stringContaining(wording("could-not-listen-on-port", "m2", "5432")),
+      expect.stringContaining(wording("could-not-make-its-socket", "m3", "/run/postgresql")),
+    ]);
+  });
+});
+
+test("of the former server's environment only names are told, and only those that would be missed", () => {
+  const theirs = [
+    "AWS_KEY=hush",
+    "HOME=/a",
+    "PATH=/bin",
+    "PGPASSFILE=/p",
+    "PWD=/",
+    "SAME=1",
+    "PATRONI_SCOPE=x",
+  ];
+  const ours = { HOME: "/b", PATH: "/usr/bin:/bin", SAME: "1" };
+  expect(differingNames(theirs.join("\0"), ours)).toEqual(["AWS_KEY", "HOME", "PGPASSFILE"]);
+});
+
+test("a host that lacks an extension, or a place for a tablespace's copy, is an obstacle", async () => {
+  const server = { extensions: ["postgis", "gone"], tablespaces: ["fast (/dev/null/a (b))"] };
+  const { directories } = needsOf(takeoverOf(server).server);
+  const unknown = await readEquipment(ok({ binDirectory: "/nowhere" }), "/nowhere", directories);
+  const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
+  expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
+    expect.stringContaining(wording("lacks-extensions", "m2", "postgis")),
+    expect.stringContaining(wording("cannot-keep-its-copies", "m3", "/dev/null/a (b)")),
+  ]);
+});
