@@ -6,7 +6,7 @@ export type LogLine = LogFields & Readonly<{ level: keyof Log; event: string; te
 /**
  * Logging: a constant event name with dots, which one can search for, and fields with units.
  *
- * `main/process/log-sentences.ts` adds a sentence for people, unless the line has its own in `text`.
+ * `logging/log-sentences.ts` adds a sentence for people, unless the line has its own in `text`.
  *
  * error = an operation failed and had no effect · warn = it worked, but needs attention · info = a step was done.
  */

@@ -4,13 +4,13 @@ import { randomBytes } from "node:crypto";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import type { ApiPorts } from "../api/http/ports.ts";
 import { err } from "../base/result.ts";
+import type { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
+import { readWantedPods } from "../host/kubernetes/wanted-secret.ts";
+import type { MemberProcessOptions } from "../host/member-options.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
+import { newId, newSecret } from "../system/system-random.ts";
 import type { ControlPlane } from "./control-plane.ts";
-import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
-import { readWantedPods } from "./kubernetes/wanted-secret.ts";
-import type { MemberProcessOptions } from "./member-options.ts";
-import { newId, newSecret } from "./process/system-random.ts";
 
 /** The member as it is at the moment of a request. */
 export interface ServedMember

@@ -4,15 +4,16 @@
  * What a command needs is loaded when it is given, so that a supervisor, which lives as long as its PostgreSQL, does not
  * carry what only a member needs.
  */
+
+import { RELEASE } from "../base/version.ts";
 import type { CliPorts } from "../cli/client/ports.ts";
 import { runProcessProgram, runsProcess } from "../cli/program/process-program.ts";
 import { allWritten } from "../cli/program/terminal.ts";
+import { REHEARSAL_JOB, selfCommand, shutdownSignal, terminal } from "../host/this-process.ts";
+import { systemClock } from "../system/system-clock.ts";
+import { newId } from "../system/system-random.ts";
 import { readerGone } from "./process/reader-gone.ts";
 import { applyRuntimeSettings } from "./process/runtime-settings.ts";
-import { systemClock } from "./process/system-clock.ts";
-import { newId } from "./process/system-random.ts";
-import { REHEARSAL_JOB, selfCommand, shutdownSignal, terminal } from "./this-process.ts";
-import { RELEASE } from "./version.ts";
 
 const ports: CliPorts = {
   version: RELEASE,
@@ -23,10 +24,10 @@ const ports: CliPorts = {
   newId,
   readerGone,
   socketPathOf: async (configPath) => {
-    const { socketPathIn } = await import("./config/config-file.ts");
+    const { socketPathIn } = await import("../config/config-file.ts");
     return socketPathIn(configPath, process.env);
   },
-  readClusters: async () => (await import("./config/clusters-file.ts")).readClusters(process.env),
+  readClusters: async () => (await import("../config/clusters-file.ts")).readClusters(process.env),
   specForm: async () => (await import("../api/spec/spec-form.ts")).SPEC_FORM,
   readLine: async (question) => (await import("./process/read-line.ts")).readLine(question),
   readSecret: async (question) => (await import("./process/read-line.ts")).readSecret(question),
@@ -34,27 +35,29 @@ const ports: CliPorts = {
   enterPressed: async (until) => (await import("./process/read-line.ts")).enterPressed(until),
   edit: async (text) => (await import("./process/edit-text.ts")).editText(text, process.env),
   certificateRequest: async (commonName, presentKey) =>
-    (await import("./identity/certificate-request.ts")).certificateRequest(commonName, presentKey),
+    (await import("../host/identity/certificate-request.ts")).certificateRequest(commonName, presentKey),
   recover: {
     dataDirOf: async (configPath) =>
-      (await import("./config/config-file.ts")).dataDirIn(configPath, process.env),
-    inspect: async (place) => (await import("./members/recover-command.ts")).inspect(place),
-    plan: async (request) => (await import("./members/recover-command.ts")).plan(request),
-    forceNewGroup: async (...args) => (await import("./members/recover-command.ts")).forceNewGroup(...args),
-    restore: async (...args) => (await import("./members/recover-command.ts")).restore(...args),
-    setAddresses: async (request) => (await import("./members/set-address-command.ts")).setAddresses(request),
+      (await import("../config/config-file.ts")).dataDirIn(configPath, process.env),
+    inspect: async (place) => (await import("../recovery/recover-command.ts")).inspect(place),
+    plan: async (request) => (await import("../recovery/recover-command.ts")).plan(request),
+    forceNewGroup: async (...args) => (await import("../recovery/recover-command.ts")).forceNewGroup(...args),
+    restore: async (...args) => (await import("../recovery/recover-command.ts")).restore(...args),
+    setAddresses: async (request) =>
+      (await import("../recovery/set-address-command.ts")).setAddresses(request),
   },
   examineHost: async (configPath) =>
-    (await import("./doctor/examine-host.ts")).examineHost(configPath, process.env),
+    (await import("../doctor/examine-host.ts")).examineHost(configPath, process.env),
   readHostFiles: async (configPath) =>
-    (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
-  release: async (...args) => (await import("./adopt/release-command.ts")).release(...args),
-  stopPooler: async (configPath) => (await import("./pooler/stop-pooler.ts")).stopPooler(configPath),
+    (await import("../host/monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
+  release: async (...args) => (await import("../host/adopt/release-command.ts")).release(...args),
+  stopPooler: async (configPath) => (await import("../host/pooler/stop-pooler.ts")).stopPooler(configPath),
   shutdown: {
-    run: async (request) => (await import("./members/shutdown.ts")).runShutdown(request),
-    cancel: async (host) => (await import("./members/shutdown.ts")).cancelShutdown(host),
+    run: async (request) => (await import("../host/members/shutdown.ts")).runShutdown(request),
+    cancel: async (host) => (await import("../host/members/shutdown.ts")).cancelShutdown(host),
   },
-  accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
+  accessLocally: async (options) =>
+    (await import("../host/roles/local-access-command.ts")).accessLocally(options),
   run: async (options) => (await import("./run-command.ts")).run(options),
   supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),
   demo: async (options) => {
@@ -78,7 +81,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
   // For the chart's hooks. It is no command for users.
   if (argv[0] === "helm-hook") {
-    const { runHelmHook } = await import("./kubernetes/helm-hook.ts");
+    const { runHelmHook } = await import("../host/kubernetes/helm-hook.ts");
     const exitCode = await runHelmHook(argv.slice(1), process.env, systemClock, (line) =>
       terminal.out(`${line}\n`),
     );

@@ -1,10 +1,11 @@
 /** Entry file of the supervisor's disk thread. The compiled binary needs its workers beside its own entry file. */
+
+import { openLog } from "../logging/open-log.ts";
+import { readableLog } from "../logging/readable-log.ts";
 import { serveDiskThread } from "../supervisor/disk-thread.ts";
+import { systemClock } from "../system/system-clock.ts";
 import { giveBackWhenQuiet } from "./process/give-back.ts";
-import { openLog } from "./process/open-log.ts";
-import { readableLog } from "./process/readable-log.ts";
 import { hideRuntimeSettings } from "./process/runtime-settings.ts";
-import { systemClock } from "./process/system-clock.ts";
 
 hideRuntimeSettings();
 void giveBackWhenQuiet(systemClock);
@@ -14,7 +15,7 @@ serveDiskThread(systemClock, ({ dataDirectory }) => {
   return {
     ...log,
     forwardLogs: async (paths) => {
-      const { LogForwarder } = await import("./monitoring/log-forwarder.ts");
+      const { LogForwarder } = await import("../logging/log-forwarder.ts");
       return new LogForwarder(paths, process.env, log, systemClock);
     },
     finish: () => log.output.finish(),

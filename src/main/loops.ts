@@ -1,6 +1,7 @@
 /** The loops that run beside the member's main loop. A new one is one entry in `declareLoops`, and reaches PostgreSQL by `local`. */
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
+import { checkedWalFile } from "../agent/backup/checked-wal-file.ts";
 import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
 import { JobLoop } from "../agent/backup/job-loop.ts";
 import { RetentionHost } from "../agent/backup/retention-host.ts";
@@ -13,6 +14,7 @@ import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
 import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
 import { DeallocateWatch } from "../agent/pooler/deallocate-watch.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
+import { LogFollower } from "../agent/pooler/log-follower.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
 import { HotListLoop } from "../agent/replication/hot-list-loop.ts";
@@ -40,20 +42,18 @@ import { findWarnings } from "../api/status/warnings.ts";
 import type { FounderOptions } from "../bootstrap/founder-options.ts";
 import type { Ask } from "../cluster/host-calls.ts";
 import { poolersNeedNames } from "../cluster/pooler/server-trust.ts";
+import type { MemberConfig } from "../config/config.ts";
+import type { OwnPostgres } from "../host/local-postgres.ts";
+import { Notifier } from "../host/monitoring/notifier.ts";
+import { AccessKeeper } from "../host/pooler/access-keeper.ts";
+import { OutageWatch } from "../host/status/outage-watch.ts";
 import { planBackup } from "../job-launch/plan-backup.ts";
 import { planRehearsal } from "../job-launch/plan-rehearsal.ts";
 import { type KnownAddresses, knownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { resolveName } from "../postgres/resolve-name.ts";
-import { checkedWalFile } from "./backup/checked-wal-file.ts";
-import type { MemberConfig } from "./config/config.ts";
-import { kubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
-import type { OwnPostgres } from "./local-postgres.ts";
+import { kubernetesLoops } from "./kubernetes-loops.ts";
 import type { CalledMember } from "./member-calls.ts";
-import { Notifier } from "./monitoring/notifier.ts";
-import { AccessKeeper } from "./pooler/access-keeper.ts";
-import { LogFollower } from "./pooler/log-follower.ts";
-import { OutageWatch } from "./status/outage-watch.ts";
 
 const endMember = () => void process.kill(process.pid, "SIGTERM");
 

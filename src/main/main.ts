@@ -1,5 +1,5 @@
 /** The one binary. PostgreSQL runs `guacamole wal` for each WAL file, so that command loads nothing of the others. */
-import { runsWal, runWal } from "./backup/wal-command.ts";
+import { runsWal, runWal } from "./wal-command.ts";
 
 const argv = process.argv.slice(2);
 

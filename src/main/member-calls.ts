@@ -28,19 +28,19 @@ import { NONE_ENDED } from "../cluster/pooler/renewal.ts";
 import { BY_LIBRARY } from "../cluster/site/archive-place.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { memberName } from "../cluster/state.ts";
+import type { MemberConfig } from "../config/config.ts";
+import { sealForBackup } from "../host/backup/seal-for-backup.ts";
+import { tryArchive } from "../host/backup/try-archive.ts";
+import type { Hooks } from "../host/failover/hooks.ts";
+import { type OwnPostgres, ownSettingsHere } from "../host/local-postgres.ts";
+import type { Notifier } from "../host/monitoring/notifier.ts";
+import { judgeHere } from "../host/pooler/judge-here.ts";
+import { type SurveyedHost, surveyHost } from "../host/status/survey-host.ts";
+import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
-import { sealForBackup } from "./backup/seal-for-backup.ts";
-import { tryArchive } from "./backup/try-archive.ts";
-import type { MemberConfig } from "./config/config.ts";
-import type { Hooks } from "./failover/hooks.ts";
-import { type OwnPostgres, ownSettingsHere } from "./local-postgres.ts";
-import type { Notifier } from "./monitoring/notifier.ts";
-import { judgeHere } from "./pooler/judge-here.ts";
-import { systemClock } from "./process/system-clock.ts";
-import { type SurveyedHost, surveyHost } from "./status/survey-host.ts";
-import type { SupervisorLink } from "./supervisor-link.ts";
+import { systemClock } from "../system/system-clock.ts";
 
 /** What a member answers from. Null: it has none. */
 export interface CalledMember extends OwnMember {

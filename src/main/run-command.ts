@@ -2,21 +2,21 @@
 // This must come first: the library for certificates needs it before anything of it is loaded.
 import { messageOf } from "../base/message-of.ts";
 import "reflect-metadata";
+import { RELEASE, VERSION } from "../base/version.ts";
 import type { RunOptions } from "../cli/client/ports.ts";
+import { loadMemberConfig } from "../config/config-file.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
+import { CannotStart } from "../host/member-options.ts";
+import { keepingServer } from "../host/members/former-supervisor.ts";
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "../host/this-process.ts";
+import { openLog } from "../logging/open-log.ts";
+import { readableLog } from "../logging/readable-log.ts";
+import { rememberingLog } from "../logging/recent-log.ts";
 import { StoreError } from "../store/store-error.ts";
-import { loadMemberConfig } from "./config/config-file.ts";
-import { CannotStart } from "./member-options.ts";
+import { systemClock } from "../system/system-clock.ts";
 import { MemberProcess } from "./member-process.ts";
-import { keepingServer } from "./members/former-supervisor.ts";
-import { rememberingLog } from "./monitoring/recent-log.ts";
 import { giveBackWhenQuiet } from "./process/give-back.ts";
-import { openLog } from "./process/open-log.ts";
-import { readableLog } from "./process/readable-log.ts";
 import { ServiceManager } from "./process/service-manager.ts";
-import { systemClock } from "./process/system-clock.ts";
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "./this-process.ts";
-import { RELEASE, VERSION } from "./version.ts";
 
 /** @returns the exit code. */
 export async function run({ configPath }: RunOptions): Promise<number> {

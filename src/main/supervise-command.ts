@@ -1,15 +1,22 @@
 /** `guacamole supervise`: looks after one PostgreSQL until it is asked to end. */
 import { messageOf } from "../base/message-of.ts";
+import { RELEASE } from "../base/version.ts";
 import type { SuperviseOptions } from "../cli/client/ports.ts";
+import {
+  EXIT_FAILED,
+  EXIT_OK,
+  EXIT_USAGE,
+  fail,
+  rehearsalCommand,
+  shutdownSignal,
+} from "../host/this-process.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { majorOfImage } from "../postgres/stock-image.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
 import { ENVIRONMENT_ID_VARIABLE, watchdogInUse } from "../supervisor/process/started-with.ts";
 import { runSupervisor } from "../supervisor/supervise.ts";
-import { systemClock } from "./process/system-clock.ts";
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, rehearsalCommand, shutdownSignal } from "./this-process.ts";
-import { RELEASE } from "./version.ts";
+import { systemClock } from "../system/system-clock.ts";
 
 /** @returns the exit code. */
 export async function supervise({

@@ -8,7 +8,7 @@ import { randomInt } from "node:crypto";
 import { cpus, loadavg, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { systemClock } from "../../src/main/process/system-clock.ts";
+import { systemClock } from "../../src/system/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { measureAmounts } from "./api/amounts.ts";
 import { type ApiReport, type ApiSample, markdown } from "./api/report.ts";

@@ -9,7 +9,7 @@ import { cpus, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { WAL_SEGMENT_SIZES_MB } from "../../src/api/status/cluster-documents.ts";
-import { systemClock } from "../../src/main/process/system-clock.ts";
+import { systemClock } from "../../src/system/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { Contest } from "./failover/contest.ts";

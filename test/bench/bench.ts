@@ -8,7 +8,7 @@ import { cpus, loadavg, release, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { TIMING_PROFILES } from "../../src/cluster/spec/spec.ts";
-import { systemClock } from "../../src/main/process/system-clock.ts";
+import { systemClock } from "../../src/system/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { remember } from "../support/runner/left-behind.ts";
 import { type ArchiveTimes, archiveTable, measureArchive } from "./archive-bench.ts";

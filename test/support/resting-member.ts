@@ -4,8 +4,8 @@ import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../src/cluster/observation.ts";
 import type { Signs } from "../../src/cluster/probed-server.ts";
 import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
-import type { OwnPostgres } from "../../src/main/local-postgres.ts";
-import type { SupervisorLink } from "../../src/main/supervisor-link.ts";
+import type { OwnPostgres } from "../../src/host/local-postgres.ts";
+import type { SupervisorLink } from "../../src/host/supervisor-link.ts";
 import type { SupervisorReport } from "../../src/supervisor/socket/protocol.ts";
 import type { CountingClock } from "./counting-clock.ts";
 import {

@@ -1,6 +1,6 @@
 /** docs/configuration.md lists each key of guacamole.toml once, with its type and its default, and no other. */
 import { describe, expect, test } from "bun:test";
-import { parseMemberConfig } from "../../src/main/config/config.ts";
+import { parseMemberConfig } from "../../src/config/config.ts";
 import { documentAt } from "../support/documents.ts";
 import { readTypeScript } from "../support/source-tree.ts";
 

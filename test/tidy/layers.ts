@@ -15,6 +15,9 @@ export interface Layer {
   readonly owns: readonly string[];
 }
 
+/** The real clock and random numbers. Lower layers get them as arguments, so that tests can give them others. */
+const INJECTED = ["system/system-clock.ts", "system/system-random.ts"];
+
 export const LAYERS: readonly Layer[] = [
   { folder: "base", mayImport: [], owns: [] },
   { folder: "cluster", mayImport: ["base"], owns: [] },
@@ -35,11 +38,16 @@ export const LAYERS: readonly Layer[] = [
   },
   // The running member of a Raft group: its worker thread, and the client of that on the main thread.
   { folder: "consensus", mayImport: ["peer", "store", "raft", "disk", "cluster", "base"], owns: [] },
-  { folder: "postgres", mayImport: ["system", "disk", "cluster", "base"], owns: ["postgres"] },
+  {
+    folder: "postgres",
+    mayImport: ["system", "disk", "cluster", "base"],
+    except: INJECTED,
+    owns: ["postgres"],
+  },
   {
     folder: "supervisor",
     mayImport: ["postgres", "system", "disk", "cluster", "base"],
-    except: ["postgres/probe.ts", "postgres/roles/catalog.ts"],
+    except: [...INJECTED, "postgres/probe.ts", "postgres/roles/catalog.ts"],
     owns: [],
   },
   // The work that a route and a loop both begin on other hosts.
@@ -57,6 +65,7 @@ export const LAYERS: readonly Layer[] = [
       "cluster",
       "base",
     ],
+    except: INJECTED,
     owns: [],
   },
   {
@@ -89,9 +98,90 @@ export const LAYERS: readonly Layer[] = [
   { folder: "console", mayImport: ["api", "cluster", "base"], owns: ["preact", "@preact/signals"] },
   // Run by `make package`, and no part of the executable. It takes the tested majors from `cluster`.
   { folder: "packaging", mayImport: ["cluster"], owns: [] },
+  // The host's file and environment, read and checked.
+  {
+    folder: "config",
+    mayImport: ["cli", "bootstrap", "api", "supervisor", "store", "system", "cluster", "base"],
+    owns: ["smol-toml"],
+  },
+  // A process's own log, and the forwarding of logs to a container's output and to syslog.
+  {
+    folder: "logging",
+    mayImport: ["config", "cli", "agent", "supervisor", "postgres", "cluster", "base"],
+    owns: ["pino"],
+  },
+  // What the loops and the API need of their host: its supervisor, certificates, hooks, notifications and Kubernetes.
+  {
+    folder: "host",
+    mayImport: [
+      "config",
+      "cli",
+      "bootstrap",
+      "api",
+      "agent",
+      "supervisor",
+      "postgres",
+      "consensus",
+      "peer",
+      "store",
+      "raft",
+      "decision",
+      "system",
+      "disk",
+      "cluster",
+      "base",
+    ],
+    owns: [],
+  },
+  // `guacamole recover`: after a lost majority, and from a backup.
+  {
+    folder: "recovery",
+    mayImport: [
+      "host",
+      "config",
+      "cli",
+      "bootstrap",
+      "api",
+      "supervisor",
+      "postgres",
+      "consensus",
+      "peer",
+      "store",
+      "raft",
+      "system",
+      "cluster",
+      "base",
+    ],
+    owns: [],
+  },
+  // `guacamole doctor`: checks of a host that change nothing.
+  {
+    folder: "doctor",
+    mayImport: [
+      "host",
+      "config",
+      "cli",
+      "bootstrap",
+      "api",
+      "agent",
+      "supervisor",
+      "postgres",
+      "store",
+      "system",
+      "disk",
+      "cluster",
+      "base",
+    ],
+    owns: [],
+  },
   {
     folder: "main",
     mayImport: [
+      "doctor",
+      "recovery",
+      "host",
+      "logging",
+      "config",
       "demo",
       "cli",
       "bootstrap",
@@ -110,7 +200,7 @@ export const LAYERS: readonly Layer[] = [
       "cluster",
       "base",
     ],
-    owns: ["pino", "smol-toml"],
+    owns: [],
   },
 ];
 

@@ -14,17 +14,22 @@ test.each([
   [
     "listens to consensus by itself",
     /[cC]onsensus\.onChange\(/,
-    /^(?:agent|main)\//,
+    /^(?:agent|config|doctor|host|logging|main|recovery)\//,
     ["agent/leader-loop.ts", "agent/member-loop.ts", "agent/wakeable-loop.ts"],
   ],
   // For a command whose output nobody reads any more.
-  ["repeats on a timer", /setInterval\(/, /^(?:agent|main)\//, ["main/process/reader-gone.ts"]],
+  [
+    "repeats on a timer",
+    /setInterval\(/,
+    /^(?:agent|config|doctor|host|logging|main|recovery)\//,
+    ["main/process/reader-gone.ts"],
+  ],
   // Nearly all of its work is on certificates, which `agent` may not read.
   [
-    "has a loop in main",
+    "has a loop above the agent",
     /wakeable-loop\.ts|\bturn(?:\(|:)/,
-    /^main\//,
-    ["main/identity/certificate-keeper.ts"],
+    /^(?:config|doctor|host|logging|main|recovery)\//,
+    ["host/identity/certificate-keeper.ts"],
   ],
 ])("no other file %s", (_, sign, place, allowed) => {
   const found = files.filter(({ text }) => sign.test(text)).map(({ path }) => path.slice("src/".length));

@@ -14,7 +14,7 @@ const ALLOWED: readonly string[] = [
   "src/store/state-machine.ts",
   "src/store/state-row.ts",
   // Reads the line that this process has just written, and writing to the log must not fail.
-  "src/main/process/text-line.ts",
+  "src/logging/text-line.ts",
   // Patroni's YAML. The parser refuses what is too deep for it, and only named keys are read.
   "src/supervisor/adopt/patroni-files.ts",
   // These read package.json at build time, and are no part of the program.

@@ -5,7 +5,7 @@ import { dirname, join, normalize } from "node:path";
 import { ok } from "../../src/base/result.ts";
 import { namedCluster } from "../../src/cli/client/named-cluster.ts";
 import type { CliPorts } from "../../src/cli/client/ports.ts";
-import { parseMemberConfig, parseToml } from "../../src/main/config/config.ts";
+import { parseMemberConfig, parseToml } from "../../src/config/config.ts";
 import { commandFlaw, examplesInHelp } from "../support/command-flaws.ts";
 import { blocksIn, DOCUMENTS, documentAt } from "../support/documents.ts";
 import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-tree.ts";

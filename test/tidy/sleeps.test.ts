@@ -14,8 +14,8 @@ const REASONS: Readonly<Record<string, string>> = {
   "test/postgres/headway.test.ts": "the fault is a session that stands still for longer than a limit",
   "test/postgres/replication/stop-with-consumers.test.ts": "the fault is a consumer that waits for a time",
   "test/unit/api/server/listen-api.test.ts": "an answer must outlast the runtime's idle limit",
-  "test/unit/main/client-certificate-listener.test.ts": "the fault is a slow reader",
-  "test/unit/main/process-log.test.ts": "a child process must outlive its failed writes",
+  "test/unit/host/client-certificate-listener.test.ts": "the fault is a slow reader",
+  "test/unit/logging/process-log.test.ts": "a child process must outlive its failed writes",
   "test/unit/support/janitor.test.ts": "a child process lets the garbage collector run",
   "test/unit/support/tally.test.ts": "the fault is a test that hangs",
 };

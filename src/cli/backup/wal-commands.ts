@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 
-/** `guacamole wal`, for the help and the completion. `main/backup/wal-command.ts` runs the two commands, before any of this is loaded. */
+/** `guacamole wal`, for the help and the completion. `main/wal-command.ts` runs the two commands, before any of this is loaded. */
 export function walCommand() {
   return new Command("wal")
     .summary("archive or fetch a WAL file; PostgreSQL runs this")

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { readText } from "../../cli/client/read-text.ts";
+import { lendTerminal } from "../../host/this-process.ts";
 import { runAtTerminal } from "../../system/program.ts";
-import { lendTerminal } from "../this-process.ts";
 
 /** Lets a person edit a text, in a file that nobody else can read. Null: the editor failed. */
 export async function editText(

@@ -15,9 +15,9 @@ import type { CertificateAuthority } from "../../../src/cluster/identity/authori
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { startConsensus } from "../../../src/consensus/consensus-client.ts";
-import { systemClock } from "../../../src/main/process/system-clock.ts";
 import { bootstrapEntries } from "../../../src/raft/node.ts";
 import { formStore, joinStore } from "../../../src/store/identity.ts";
+import { systemClock } from "../../../src/system/system-clock.ts";
 import { answerQuestions } from "./asked-process.ts";
 import { runClosedLoop, type Seen } from "./closed-loop.ts";
 import type { Admission, MemberLook, MemberRequest, MemberSetup } from "./member-protocol.ts";

@@ -7,7 +7,7 @@ import { afterAll, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import type { HostDocument } from "../../../src/api/status/host-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
-import { tryPort } from "../../../src/main/process/try-port.ts";
+import { tryPort } from "../../../src/host/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";

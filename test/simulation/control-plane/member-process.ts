@@ -24,7 +24,7 @@ import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
 import { explain } from "../../../src/decision/failover/explain.ts";
-import { reportFor } from "../../../src/main/members/report-addresses.ts";
+import { reportFor } from "../../../src/host/members/report-addresses.ts";
 import { keepingLoops } from "../kept-wal/member-keeping.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";

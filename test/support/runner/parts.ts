@@ -154,7 +154,7 @@ const COMPUTING_TESTS: Runs = [
     "test/simulation/backup",
   ),
   ...filesIn("test/simulation/control-plane", "poolers", "patience", "preferred-zone", "damaged-wal"),
-  ...units("main"),
+  ...units("main", "host", "config", "doctor", "recovery", "logging"),
   ...using({ CLUSTER_SEEDS: "16" }, paths(UNTHEMED)),
   ...filesIn("test/simulation/control-plane", "windows", "side-loops"),
   ...paths(

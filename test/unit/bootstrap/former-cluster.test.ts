@@ -7,8 +7,8 @@ import { holdForStorage, storagePlacesOf } from "../../../src/bootstrap/former-c
 import type { SitePlan } from "../../../src/bootstrap/founder-options.ts";
 import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
 import type { HostTool } from "../../../src/cluster/backup/backup-tool.ts";
-import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
-import { StorageLook } from "../../../src/main/members/storage-look.ts";
+import type { MemberProcessOptions } from "../../../src/host/member-options.ts";
+import { StorageLook } from "../../../src/host/members/storage-look.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
 import { findPostgres } from "../../support/postgres/find-postgres.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";

@@ -17,7 +17,7 @@ import { apply } from "../../../src/cluster/apply.ts";
 import { isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import { siteOf } from "../../../src/cluster/site/exchange.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
-import { readPlan } from "../../../src/main/members/read-plan.ts";
+import { readPlan } from "../../../src/host/members/read-plan.ts";
 import { commandOf } from "../../support/applied-commands.ts";
 import { after as changed, linkedStates } from "../../support/site/linked-states.ts";
 import { clusterState, clusterView, id, observation } from "../../support/situation.ts";

@@ -7,7 +7,7 @@ import { err, ok } from "../../../src/base/result.ts";
 import type { CliPorts } from "../../../src/cli/client/ports.ts";
 import type { RecoverPorts } from "../../../src/cli/members/recover-ports.ts";
 import { runProgram } from "../../../src/cli/program/program.ts";
-import { certificateRequest } from "../../../src/main/identity/certificate-request.ts";
+import { certificateRequest } from "../../../src/host/identity/certificate-request.ts";
 import { checkedApi, createFake, type Fake } from "../api/fixture.ts";
 
 const nothing = async () => err("nothing is there");

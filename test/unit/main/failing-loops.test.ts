@@ -10,7 +10,7 @@ import { SideLoops } from "../../../src/agent/side-loops.ts";
 import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
 import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
-import type { MemberConfig } from "../../../src/main/config/config.ts";
+import type { MemberConfig } from "../../../src/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { consensusOf, postgresOf, STATE } from "../../support/resting-member.ts";

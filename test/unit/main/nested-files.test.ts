@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { DEPTH_MAX } from "../../../src/base/nesting.ts";
 import { parseSpecFile } from "../../../src/cli/spec/read-spec.ts";
-import { parseToml } from "../../../src/main/config/config.ts";
+import { parseToml } from "../../../src/config/config.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 

@@ -10,12 +10,8 @@ import { describeChange } from "../../../src/api/history/describe-audit.ts";
 import type { AuditRecordDocument } from "../../../src/api/history/event-documents.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { openSyslog } from "../../../src/main/history/syslog-link.ts";
-import {
-  parseSyslogTarget,
-  type SyslogConfig,
-  syslogTargetName,
-} from "../../../src/main/history/syslog-target.ts";
+import { parseSyslogTarget, type SyslogConfig, syslogTargetName } from "../../../src/config/syslog-target.ts";
+import { openSyslog } from "../../../src/logging/syslog-link.ts";
 import {
   parseLocalSyslog,
   parseSyslog,

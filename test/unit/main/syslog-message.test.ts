@@ -7,7 +7,7 @@ import {
   type SyslogMessage,
   withinLength,
 } from "../../../src/agent/history/syslog-message.ts";
-import { parseSyslogTarget, syslogTargetName } from "../../../src/main/history/syslog-target.ts";
+import { parseSyslogTarget, syslogTargetName } from "../../../src/config/syslog-target.ts";
 import { parseLocalSyslog, parseSyslog } from "../../support/history/syslog-receivers.ts";
 
 const MESSAGE: SyslogMessage = {

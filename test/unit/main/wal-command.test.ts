@@ -5,7 +5,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-setting.ts";
-import { runsWal, runWal } from "../../../src/main/backup/wal-command.ts";
+import { runsWal, runWal } from "../../../src/main/wal-command.ts";
 import { markArchive, unmarkArchive } from "../../../src/postgres/backup/directory-archive.ts";
 import { shellCommands } from "../../../src/postgres/backup/shell-archive.ts";
 import { linkOwnProgram, pathWithOwnProgram } from "../../../src/supervisor/process/own-program.ts";

@@ -12,8 +12,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { PostgresConfig } from "../../../src/main/config/config.ts";
-import { examineFormerWays } from "../../../src/main/doctor/former-ways.ts";
+import type { PostgresConfig } from "../../../src/config/config.ts";
+import { examineFormerWays } from "../../../src/doctor/former-ways.ts";
 import {
   baseFilesOf,
   installBaseFiles,

@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/adopt/former-starts.ts";
 import { planFormerWays } from "../../../src/cluster/adopt/former-ways.ts";
-import { formerOf, giveToDebian, liftGuards } from "../../../src/main/adopt/release-former.ts";
+import { formerOf, giveToDebian, liftGuards } from "../../../src/host/adopt/release-former.ts";
 import { isGuarded } from "../../../src/postgres/adopt/start-guard.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts";

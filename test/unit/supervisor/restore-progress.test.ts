@@ -2,11 +2,11 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { systemClock } from "../../../src/main/process/system-clock.ts";
 import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
 import { describedBytes } from "../../../src/supervisor/backup/basebackup-driver.ts";
 import { RestoreProgress } from "../../../src/supervisor/backup/restore-progress.ts";
 import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
+import { systemClock } from "../../../src/system/system-clock.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const stateDirectory = mkdtempSync(join(tmpdir(), "gcm-progress-"));

@@ -4,7 +4,7 @@
  */
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import { memberById } from "../../../../src/cluster/state.ts";
-import { readMoves } from "../../../../src/main/members/set-address-command.ts";
+import { readMoves } from "../../../../src/recovery/set-address-command.ts";
 import { withPeers } from "../../../../src/store/identity.ts";
 import { addressesOf, type Host, isAlive } from "../host.ts";
 import type { World } from "../world.ts";

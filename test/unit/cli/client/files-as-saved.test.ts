@@ -8,7 +8,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { resolveConnection } from "../../../../src/cli/client/connection.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
-import { socketPathIn } from "../../../../src/main/config/config-file.ts";
+import { socketPathIn } from "../../../../src/config/config-file.ts";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";

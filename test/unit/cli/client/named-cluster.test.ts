@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type ConnectionOptions, resolveConnection } from "../../../../src/cli/client/connection.ts";
 import { CliError } from "../../../../src/cli/client/exit-code.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
-import { readClusters } from "../../../../src/main/config/clusters-file.ts";
+import { readClusters } from "../../../../src/config/clusters-file.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { selfSigned } from "../../api/certificates.ts";
 

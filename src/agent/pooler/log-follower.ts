@@ -1,0 +1,104 @@
+/** Reads the lines that the local PostgreSQL has added to its log, through rotations, and through restarts of the member. */
+import { constants } from "node:fs";
+import { lstat, open, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import { collectedLogs, nullIfAbsent } from "../../postgres/log-ends.ts";
+import { readJson } from "../../supervisor/json-file.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import type { FollowedLog, LogNews, LogPosition } from "./deallocate-watch.ts";
+
+/** Of one file at one look. Of more, the newest count: their sessions still run. */
+export const READ_BYTES_MAX = 4 * 2 ** 20;
+/** The first line's time and process tell a file from the one that had its name before. */
+const HEAD_BYTES = 64;
+/** The logging collector may go on in a file of last week, emptied or not. */
+const EMPTIED_BYTES_MAX = 64 * 2 ** 10;
+const NEWLINE = 10;
+
+/** The member's, and PostgreSQL's. Only a witness lacks the second, and follows no log. */
+interface Directories {
+  readonly dataDir: string;
+  readonly postgres: { readonly dataDir: string } | null;
+}
+
+/** Its position is a file in the member's directory. */
+export class LogFollower implements FollowedLog {
+  readonly #dataDirectory: string;
+  readonly #positionFile: string;
+  readonly #log: Log;
+
+  constructor({ dataDir, postgres }: Directories, log: Log) {
+    this.#dataDirectory = postgres?.dataDir ?? "";
+    this.#positionFile = join(dataDir, "log-position.json");
+    this.#log = log;
+  }
+
+  kept(): LogPosition | null {
+    const read = readJson(this.#positionFile);
+    if (!read.ok) this.#log.warn("pooler.log-position-lost", { error: read.error });
+    return read.ok ? (read.value as LogPosition | null) : null;
+  }
+
+  /** It is not synced, and neither is the log. */
+  keep(position: LogPosition | null): Promise<void> {
+    if (position === null) return rm(this.#positionFile, { force: true });
+    return writeFile(this.#positionFile, `${JSON.stringify(position)}\n`, { mode: 0o600 });
+  }
+
+  async read(from: LogPosition | null, atMs: number): Promise<LogNews> {
+    // The last format has fields, which no prefix or language can confuse.
+    const { path, format } = (await collectedLogs(this.#dataDirectory)).at(-1) ?? {
+      path: statePaths(this.#dataDirectory).postgresLogFile,
+      format: "stderr" as const,
+    };
+    const found = await lstat(path).catch(nullIfAbsent);
+    const { size = 0, birthtimeMs = 0 } = found ?? {};
+    const isMissing = found === null;
+    if (from?.path === path && from.offset === size)
+      return { texts: [], position: { ...from, atMs }, hasGap: false, isMissing };
+    const same = from?.path === path ? await readPart(path, from) : null;
+    // The supervisor's rotation copies the log, and empties it.
+    const former =
+      from === null || same !== null
+        ? null
+        : ((await readPart(from.path, from)) ?? (await readPart(`${from.path}.1`, from)));
+    const isNew =
+      from !== null && (from.path === path || birthtimeMs >= from.atMs || size <= EMPTIED_BYTES_MAX);
+    const part = same ?? (await readPart(path, { head: "", offset: isNew ? 0 : size }));
+    const { text = "", head = "", offset = 0, hasGap = false } = part ?? {};
+    return {
+      texts: [...(from === null || former === null ? [] : [{ ...from, ...former }]), { text, format }],
+      position: { path, format, head, offset, atMs },
+      hasGap: hasGap || former?.hasGap === true,
+      isMissing,
+    };
+  }
+}
+
+type Place = Pick<LogPosition, "head" | "offset">;
+
+/** The whole lines after a place, and the place after them. Null: this is not the file of that place. */
+async function readPart(
+  path: string,
+  from: Place,
+): Promise<(Place & { text: string; hasGap: boolean }) | null> {
+  // A member may run as root, and PostgreSQL's user can put a link or a pipe here.
+  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+  await using file = await open(path, flags).catch(nullIfAbsent);
+  if (file === null) return null;
+  const bytesAt = async (at: number, length: number) => {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, at);
+    return buffer.subarray(0, bytesRead);
+  };
+  const { size } = await file.stat();
+  const head = (await bytesAt(0, HEAD_BYTES)).toString("hex");
+  if (size < from.offset || !head.startsWith(from.head)) return null;
+  const start = Math.max(from.offset, size - READ_BYTES_MAX);
+  // The byte before tells whether a line begins here. The rest of a line could pass for a message.
+  const at = Math.max(0, start - 1);
+  const bytes = await bytesAt(at, size - at);
+  const end = bytes.lastIndexOf(NEWLINE) + 1;
+  const text = bytes.toString("utf8", start === 0 ? 0 : bytes.indexOf(NEWLINE) + 1, end);
+  return { text, head, offset: Math.max(start, at + end), hasGap: start > from.offset };
+}

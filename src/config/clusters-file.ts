@@ -1,0 +1,26 @@
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { err, ok, type Result } from "../base/result.ts";
+import type { ClustersFile } from "../cli/client/ports.ts";
+import { readTextFile } from "../cli/client/read-text.ts";
+import { type Environment, parseToml } from "./config.ts";
+
+const OTHERS = 0o077;
+
+/** The clusters that this user has named, with their tokens. */
+export function readClusters(environment: Environment): Result<ClustersFile, string> {
+  const path = pathIn(environment);
+  if (!existsSync(path)) return err(`${path} does not exist. Create it, with a section for each cluster`);
+  if ((statSync(path).mode & OTHERS) !== 0)
+    return err(`${path} can be read by other users of this host, and may hold tokens: chmod 600 ${path}`);
+  const text = readTextFile(path);
+  if (!text.ok) return text;
+  const clusters = parseToml(text.value);
+  return clusters.ok ? ok({ path, clusters: clusters.value }) : err(`${path}: ${clusters.error}`);
+}
+
+function pathIn({ GUACAMOLE_CLUSTERS: named, XDG_CONFIG_HOME: configs, HOME: home }: Environment): string {
+  if (named !== undefined && named !== "") return named;
+  const directory = configs === undefined || configs === "" ? join(home ?? "/root", ".config") : configs;
+  return join(directory, "guacamole", "clusters.toml");
+}

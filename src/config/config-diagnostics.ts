@@ -1,0 +1,30 @@
+/** Helps to find an error in a configuration file: the line of a key, and common mistakes. */
+
+import { hiddenCharacter } from "../base/plain-text.ts";
+
+/** The line of `section.key` (or of a key without a section, or of a section) in a TOML text, from 1. Null: not found. */
+export function findKeyLine(text: string, key: string): number | null {
+  const [first = "", second] = key.split(".");
+  let section = "";
+  for (const [index, line] of text.split("\n").entries()) {
+    const header = /^\s*\[+\s*"?([^\]"]+?)"?\s*\]+/.exec(line)?.[1];
+    if (header !== undefined) {
+      section = header;
+      if (header === key) return index + 1;
+      continue;
+    }
+    const name = /^\s*"?([A-Za-z0-9_.-]+)"?\s*=/.exec(line)?.[1];
+    if (name === undefined) continue;
+    const full = section === "" ? name : `${section}.${name}`;
+    if (full === key || (second !== undefined && section === "" && name === first)) return index + 1;
+  }
+  return null;
+}
+
+/** Common mistakes in a line that is not TOML. */
+export function hintFor(line: string): string {
+  const hidden = hiddenCharacter(line);
+  if (hidden !== null) return `: ${hidden} is in that line, type a plain space instead`;
+  if (/=\s*(?:True|TRUE|False|FALSE)\s*(?:#|$)/.test(line)) return ": write true or false in lower case";
+  return /=\s*[^\s"'[{\d]/.test(line) ? ": put text in double quotes" : "";
+}

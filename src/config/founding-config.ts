@@ -1,0 +1,55 @@
+/** `init` and `[cluster]` of the host's file. */
+import type { FoundingConfig } from "../bootstrap/founder-options.ts";
+import type { Keys } from "./config-keys.ts";
+import { formatHostPort, type HostPort, parseHostPort } from "./host-port.ts";
+
+/** Shorter ones can be guessed from what was heard on the network. */
+const SECRET_LENGTH_MIN = 20;
+
+/** Null: people form the cluster. */
+export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | null {
+  const init = reader.text("init") ?? "manual";
+  const hasFile = reader.text("cluster.spec-file") !== null;
+  if (init !== "auto") {
+    if (hasFile)
+      reader.fail("cluster.spec-file", `needs init = "auto". Without that, run 'guacamole apply -f FILE'`);
+    if (init !== "manual") reader.fail("init", 'must be "manual" or "auto"');
+    return null;
+  }
+  const named = reader.list("cluster.members");
+  const members = named.flatMap((each) => apiAt(each, apiPort) ?? []);
+  if (named.length === 0)
+    reader.fail("cluster.members", 'is needed with init = "auto": the hosts of the cluster, this one too');
+  else if (members.length < named.length)
+    reader.fail(
+      "cluster.members",
+      'has hosts, with or without a port, for instance ["10.0.0.1", "db2:8008"]',
+    );
+  const size = reader.number("cluster.size", 0);
+  if (size < 0) reader.fail("cluster.size", "cannot be negative");
+  if (size === 0 && members.length === 1)
+    reader.fail(
+      "cluster.size",
+      "is needed where 'cluster.members' has one name: the number of members behind that name",
+    );
+  const secret = reader.text("cluster.secret") ?? "";
+  if (secret.length < SECRET_LENGTH_MIN)
+    reader.fail(
+      "cluster.secret",
+      `must have ${SECRET_LENGTH_MIN} characters or more, the same on every host: 'openssl rand -hex 32' makes one`,
+    );
+  const clusterName = reader.text("cluster.name") ?? "main";
+  if (!/^[A-Za-z][A-Za-z0-9_.-]{0,62}$/.test(clusterName))
+    reader.fail(
+      "cluster.name",
+      "must be 1 to 63 letters, digits, dots, dashes or underscores, a letter first",
+    );
+  const backup = reader.text("cluster.backup");
+  const file = hasFile ? { specFile: reader.path("cluster.spec-file", "") } : {};
+  return { clusterName, members, size: size === 0 ? members.length : size, secret, backup, ...file };
+}
+
+/** Another host's API, named with or without its port. Null: that is no host. */
+function apiAt(named: string, usualPort: number): HostPort | null {
+  return parseHostPort(named) ?? parseHostPort(formatHostPort({ host: named, port: usualPort }));
+}

@@ -1,0 +1,49 @@
+/** `[kubernetes]` of the host's file. */
+import type { Keys } from "./config-keys.ts";
+
+export interface KubernetesConfig {
+  readonly podIp: string;
+  /** Each has an EndpointSlice of the same name. Null: there is none. */
+  readonly primaryService: string | null;
+  readonly standbyService: string | null;
+  /** The Secret with the spec and the number of members. Null: there is none. */
+  readonly wantedSecret: string | null;
+  /** host:port */
+  readonly apiAddress: string;
+}
+
+const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/;
+
+/** Null: it names nothing in Kubernetes. */
+export function buildKubernetes(
+  keys: Keys,
+  env: Readonly<Record<string, string | undefined>>,
+): KubernetesConfig | null {
+  const named = (key: string) => {
+    const name = keys.text(key);
+    if (name !== null && !OBJECT_NAME.test(name))
+      keys.fail(key, "must be a Kubernetes name: lower-case letters, digits, dashes and dots");
+    return name;
+  };
+  const primaryService = named("kubernetes.primary-service");
+  const standbyService = named("kubernetes.standby-service");
+  const wantedSecret = named("kubernetes.wanted-secret");
+  if (primaryService === null && standbyService === null && wantedSecret === null) return null;
+  if (primaryService !== null && primaryService === standbyService)
+    keys.fail("kubernetes.standby-service", "must not be the primary's Service");
+  const podIp = keys.text("kubernetes.pod-ip") ?? "";
+  if (!/^[\d.]{7,15}$|^[\da-f]*:[\da-f:.]{2,43}$/i.test(podIp))
+    keys.fail("kubernetes.pod-ip", "must be the pod's address: set the variable from the field status.podIP");
+  if (!env["KUBERNETES_SERVICE_HOST"])
+    keys.fail(
+      "kubernetes.pod-ip",
+      "is for a pod, and KUBERNETES_SERVICE_HOST is not set: remove [kubernetes]",
+    );
+  return { podIp, primaryService, standbyService, wantedSecret, apiAddress: apiAddressIn(env) };
+}
+
+/** host:port, by the variables that every pod has. */
+export function apiAddressIn(env: Readonly<Record<string, string | undefined>>): string {
+  const { KUBERNETES_SERVICE_HOST: host = "", KUBERNETES_SERVICE_PORT: port = "443" } = env;
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}

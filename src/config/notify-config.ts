@@ -1,0 +1,80 @@
+/** `[notify]` and `[hooks] on-event` of the host's file. */
+import { EVENT_SENTENCES } from "../api/history/event-sentences.ts";
+import { type Choice, matchesName } from "../api/monitoring/notification.ts";
+import { nearest } from "../base/nearest.ts";
+import { SEVERITIES } from "../cluster/monitoring/warning-codes.ts";
+import type { Keys } from "./config-keys.ts";
+
+/** At least one of the receivers is there. */
+export interface NotifyConfig extends Choice {
+  readonly webhook: WebhookConfig | null;
+  readonly hook: EventHookConfig | null;
+}
+
+export interface WebhookConfig {
+  /** Often a secret: it is in no message. */
+  readonly url: string;
+  /** Null: nothing is signed. */
+  readonly secretFile: string | null;
+  /** Null: the usual CAs are trusted. */
+  readonly caFile: string | null;
+}
+
+export interface EventHookConfig {
+  readonly program: string;
+  readonly timeoutMs: number;
+}
+
+const URL_LENGTH_MAX = 2_000;
+
+/** Null: the file names no receiver. */
+export function buildNotify(keys: Keys, hookTimeoutMs: number): NotifyConfig | null {
+  const program = pathOrNull(keys, "hooks.on-event");
+  const hook = program === null ? null : { program, timeoutMs: hookTimeoutMs };
+  const webhook = buildWebhook(keys);
+  const choice = buildChoice(keys);
+  return hook === null && webhook === null ? null : { ...choice, webhook, hook };
+}
+
+function pathOrNull(keys: Keys, key: string): string | null {
+  return keys.text(key) === null ? null : keys.path(key, "");
+}
+
+function buildWebhook(keys: Keys): WebhookConfig | null {
+  const given = keys.text("notify.webhook-url");
+  const secretFile = pathOrNull(keys, "notify.webhook-secret-file");
+  const caFile = pathOrNull(keys, "notify.webhook-ca-file");
+  if (given === null) {
+    if (secretFile !== null || caFile !== null)
+      keys.fail("notify.webhook-url", "is needed with the webhook's files");
+    return null;
+  }
+  const url = given.length > URL_LENGTH_MAX || /\s/.test(given) ? null : URL.parse(given);
+  if (url === null || !["http:", "https:"].includes(url.protocol)) {
+    keys.fail(
+      "notify.webhook-url",
+      `must be a URL that begins with https:// or http://, without blanks, of at most ${URL_LENGTH_MAX} characters`,
+    );
+    return null;
+  }
+  if (caFile !== null && url.protocol !== "https:")
+    keys.fail("notify.webhook-ca-file", "is for https:// only");
+  return { url: url.href, secretFile, caFile };
+}
+
+function buildChoice(keys: Keys): Choice {
+  const events = keys.list("notify.events");
+  const names = Object.keys(EVENT_SENTENCES);
+  for (const pattern of events.filter((each) => !names.some((name) => matchesName(each, name)))) {
+    const guess = nearest(pattern.slice(0, 80), names);
+    const way =
+      guess === null
+        ? 'write names of events, such as "primary.promoted" or "warning.*"'
+        : `did you mean '${guess}'?`;
+    keys.fail("notify.events", `has '${pattern.slice(0, 80)}', which matches no event: ${way}`);
+  }
+  const said = keys.text("notify.min-severity") ?? "info";
+  const minSeverity = SEVERITIES.find((each) => each === said);
+  if (minSeverity === undefined) keys.fail("notify.min-severity", `must be one of ${SEVERITIES.join(", ")}`);
+  return { events, minSeverity: minSeverity ?? "info" };
+}

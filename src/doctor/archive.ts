@@ -1,0 +1,77 @@
+/** The cluster's commands for the archive, as this host has them. They are judged by their text: a trial would leave files in the live archive. */
+import { ok, type Result } from "../base/result.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { isArchiveModeOn } from "../cluster/backup/archive-setting.ts";
+import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import {
+  directoryOfPlainCopy,
+  judgeArchiveCommand,
+  keysInCommands,
+} from "../cluster/parameters/judge-commands.ts";
+import type { Parameters } from "../cluster/parameters/parameters.ts";
+import type { PostgresConfig } from "../config/config.ts";
+import { readJson } from "../supervisor/json-file.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
+
+const subject = "archive";
+const doubt = (detail: string, hint: string | null): HostFinding => ({
+  subject,
+  state: "doubtful",
+  detail,
+  hint,
+});
+
+/** The cluster's parameters, as this host's supervisor has kept them. */
+export function keptParameters({ dataDir }: PostgresConfig): Result<Parameters, string> {
+  const kept = readJson(statePaths(dataDir).settingsFile);
+  if (!kept.ok) return kept;
+  return ok((kept.value as { readonly settings?: ManagedSettings } | null)?.settings?.parameters ?? {});
+}
+
+export function examineArchive(postgres: PostgresConfig): readonly HostFinding[] {
+  const kept = keptParameters(postgres);
+  if (!kept.ok) return [doubt(`it is not known how WAL is archived: ${kept.error}`, null)];
+  const parameters = kept.value;
+  const { archive_command: command = "" } = parameters;
+  const archives = command !== "" && isArchiveModeOn(parameters);
+  return [
+    ...(archives ? examineCommand(command) : []),
+    ...keysInCommands(Object.entries(parameters)).map((sentence) => doubt(sentence, null)),
+  ];
+}
+
+function examineCommand(command: string): readonly HostFinding[] {
+  const { isDurable, keepsOthers } = judgeArchiveCommand(command);
+  if (isDurable === "yes" && keepsOthers === "yes")
+    return [
+      {
+        subject,
+        state: "good",
+        detail: "archive_command syncs each file to disk, and never overwrites a different file",
+        hint: null,
+      },
+    ];
+  const directory = directoryOfPlainCopy(command);
+  const wayOut = `'guacamole backup set --archive-dir ${directory ?? "DIRECTORY"}' archives safely${directory === null ? "" : " to the same place"}.`;
+  const flaws = [
+    ...(isDurable === "no"
+      ? [
+          "archive_command copies without fsync and an atomic rename: a power failure loses WAL that counts as archived, and a full disk leaves a partial file",
+        ]
+      : []),
+    ...(keepsOthers === "no"
+      ? [
+          "archive_command seems to overwrite files: a second server with the same archive would replace WAL that backups need",
+        ]
+      : []),
+  ];
+  if (flaws.length > 0) return flaws.map((flaw) => doubt(flaw, wayOut));
+  return [
+    doubt(
+      "it is not known whether archive_command stores files durably, and whether it refuses to overwrite an existing file",
+      /\bwal-g\b/.test(command)
+        ? "WAL-G overwrites unless WALG_PREVENT_WAL_OVERWRITE=true is set."
+        : "Test it on a spare archive, with two different files of the same name. guacamole does not test it on the live archive.",
+    ),
+  ];
+}

@@ -1,0 +1,109 @@
+import { messageOf } from "../base/message-of.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { toolFor } from "../cluster/backup/archive-setting.ts";
+import type { BackupTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
+import type { PostgresConfig } from "../config/config.ts";
+import {
+  backupsInInfo,
+  infoCommand,
+  pgbackrestCommand,
+  repositoryHostCommand,
+  StanzaMissing,
+  whyNoBackups,
+} from "../postgres/backup/pgbackrest.ts";
+import { runBlocking, serverEnvironment } from "../system/program.ts";
+import { asSystemUser } from "../system/system-user.ts";
+import { STORAGE_MS_MAX, whyNotWritable } from "../system/write-access.ts";
+import { keptParameters } from "./archive.ts";
+
+/** Whether PostgreSQL's system user reaches the storage of backups. A member runs without it, so that is only a doubt. */
+export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
+  const kept = keptParameters(postgres);
+  const tool = toolFor(postgres.backupTool, (kept.ok && kept.value["archive_command"]) || "");
+  if (tool === null) return [];
+  const flaw =
+    tool.kind === "pg_basebackup" ? whyNotWritable(tool.directory, postgres.user) : whyNoInfo(tool, postgres);
+  const hint =
+    flaw instanceof StanzaMissing
+      ? "In a new cluster 'guacamole backup set --archive-stanza NAME' creates the stanza. Otherwise check that the repository is mounted."
+      : "No backup can be made on this host until that is fixed.";
+  const subject = "backups";
+  return [
+    flaw === null
+      ? { subject, state: "good", detail: describe(tool), hint: null }
+      : { subject, state: "doubtful", detail: messageOf(flaw), hint },
+    ...(tool.kind === "pgbackrest" && flaw === null ? examineOptions(tool, postgres) : []),
+  ];
+}
+
+function describe(tool: BackupTool): string {
+  return tool.kind === "pg_basebackup"
+    ? `pg_basebackup, into ${tool.directory}`
+    : `pgBackRest can read the stanza ${tool.stanza}`;
+}
+
+function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaMissing | null {
+  try {
+    const info = outputOf(infoCommand(tool), postgres);
+    if (!info.ok) return info.error;
+    backupsInInfo(tool, info.value);
+    const help = outputOf(repositoryHostCommand(tool), postgres);
+    return help.ok ? whyNoBackups(tool, help.value) : help.error;
+  } catch (error) {
+    return error instanceof StanzaMissing ? error : messageOf(error);
+  }
+}
+
+/** Each of these alone makes pgBackRest's `expire` remove something. */
+const RETENTIONS = ["full", "diff", "archive"];
+/** What PostgreSQL keeps in its data directory, without its logs. */
+const DATA = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
+
+/** The options of pgBackRest's own configuration that cost data. */
+function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly HostFinding[] {
+  const doubt = (detail: string, hint: string | null) =>
+    ({ subject: "backups", state: "doubtful", detail, hint }) as const;
+  const repository = `repo${tool.repository ?? 1}`;
+  const values = new Map<string, string>();
+  const retentions = ["backup", "expire"].flatMap((command) =>
+    RETENTIONS.map((kind) => [command, `repo-retention-${kind}`] as const),
+  );
+  for (const [command, option] of [["backup", "exclude"] as const, ...retentions]) {
+    // Its help says what is in force, from whichever file, section or variable.
+    const help = outputOf(pgbackrestCommand(tool, "help", command, option), postgres);
+    if (!help.ok) return [doubt(`pgBackRest's ${option} is not known: ${help.error}`, null)];
+    const value = currentIn(help.value, option === "exclude" ? null : repository);
+    if (value !== null) values.set(option.replace("repo", repository), value);
+  }
+  const excluded = (values.get("exclude")?.split(", ") ?? []).filter((path) => DATA.test(path));
+  const retention = [...values].flatMap(([option, value]) =>
+    option === "exclude" ? [] : `${option}=${value}`,
+  );
+  const lacking = doubt(
+    `pgBackRest's configuration excludes ${excluded.join(", ")}: backups succeed, and lack that data`,
+    "Remove these 'exclude' options, and take a full backup.",
+  );
+  const expiring = doubt(
+    `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' run outside guacamole would remove backups and WAL that guacamole would keep`,
+    "Remove these options, and set the retention with 'guacamole backup set --keep DURATION'.",
+  );
+  return [...(excluded.length > 0 ? [lacking] : []), ...(retention.length > 0 ? [expiring] : [])];
+}
+
+/** The value in the help for one option. Newer releases have a line for each repository, and 2.45 shows only that of the first. */
+function currentIn(help: string, repository: string | null): string | null {
+  const [, plain = "", lines = ""] = /^current:(.*)((?:\n {2}.*)*)/m.exec(help) ?? [];
+  if (plain !== "") return repository === null || repository === "repo1" ? plain.trim() : null;
+  return new RegExp(`^ {2}${repository}: (.+)`, "m").exec(lines)?.[1] ?? null;
+}
+
+/** Runs pgBackRest as PostgreSQL's system user. */
+function outputOf(words: readonly string[], { user, dataDir }: PostgresConfig): Result<string, string> {
+  const command = asSystemUser(user, words);
+  if (!command.ok) return command;
+  const environment = serverEnvironment(process.env, dataDir);
+  const ran = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
+  if (ran.ok) return ok(ran.value.stdout);
+  return err(ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim());
+}

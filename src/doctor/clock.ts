@@ -1,0 +1,15 @@
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { isClockKept } from "../supervisor/process/libc.ts";
+
+/** Failovers use monotonic time. Certificates, expiries and the history do not. */
+export function examineClock(isKept: boolean | null = isClockKept()): HostFinding {
+  const subject = "clock";
+  if (isKept === true)
+    return { subject, state: "good", detail: "synchronized by a time service", hint: null };
+  return {
+    subject,
+    state: "doubtful",
+    detail: isKept === null ? "the kernel does not report whether it is synchronized" : "not synchronized",
+    hint: "Certificates, expiry times and the history depend on the clock (failovers do not): install chrony or systemd-timesyncd.",
+  };
+}

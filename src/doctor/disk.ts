@@ -1,0 +1,96 @@
+import { constants, open, statfs } from "node:fs/promises";
+import { renderBytes } from "../base/byte-size.ts";
+import { messageOf } from "../base/message-of.ts";
+import { within } from "../base/within.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { nearestExisting } from "../supervisor/parameters/machine.ts";
+import { systemClock } from "../system/system-clock.ts";
+
+/** The file system of a directory. */
+export interface DiskFacts {
+  /** `statfs(2)`, `f_type`. */
+  readonly type: number;
+  readonly freeBytes: number;
+  /** How long each small write took to reach the disk. Empty: the file system does not support files without a name. */
+  readonly syncsMs: readonly number[];
+}
+
+const SYNCS_MAX = 25;
+/** This is long enough to recognise a slow disk. */
+const LOOK_MS = 1_000;
+/** A disk that takes longer for one write does not respond. */
+const ANSWER_MS_MAX = 30_000;
+const BLOCK = Buffer.alloc(4_096, "guacamole looks at this disk\n");
+/** A file without a name (`open(2)`) always disappears by itself. The number is the same on every supported architecture. */
+const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
+
+/** Beyond this people notice the delay of changes. */
+const SLOW_SYNC_MS = 10;
+const SCARCE_BYTES = 1024 ** 3;
+/** `statfs(2)`: file systems that are unsuitable for data. */
+const UNFIT: ReadonlyMap<number, string> = new Map([
+  [0x01021994, "it is memory (tmpfs), which is lost when this host restarts"],
+  [0x6969, "it is a network file system (NFS), where locks and syncs may not be reliable"],
+]);
+
+/** The file system of a directory, or of its future parent. */
+export async function examineDisk(subject: string, directory: string): Promise<HostFinding> {
+  const standing = nearestExisting(directory);
+  try {
+    const { type, bavail, bsize } = await statfs(standing);
+    const syncsMs = await within(timeSyncs(standing), ANSWER_MS_MAX, { clock: systemClock, what: "writing" });
+    return { subject, ...judgeDisk(directory, { type, freeBytes: bavail * bsize, syncsMs }) };
+  } catch (error) {
+    const detail = `${standing} is not writable: ${messageOf(error)}`;
+    const isToBeMade = standing !== directory;
+    const hint = isToBeMade
+      ? `Create ${directory} for the user who runs the member (systemd: StateDirectory).`
+      : null;
+    return { subject, state: "wrong", detail, hint };
+  }
+}
+
+/** Judges these facts. Pure. */
+export function judgeDisk(directory: string, facts: DiskFacts): Omit<HostFinding, "subject"> {
+  const { type, freeBytes, syncsMs } = facts;
+  const sorted = syncsMs.toSorted((a, b) => a - b);
+  const median = sorted[Math.floor(sorted.length / 2)] ?? null;
+  const slowest = sorted.at(-1) ?? 0;
+  const speed =
+    median === null ? "" : `, fsync takes ${median.toFixed(1)} ms (slowest: ${slowest.toFixed(1)} ms)`;
+  const unfit = UNFIT.get(type);
+  const doubts = [
+    ...(unfit === undefined ? [] : [unfit]),
+    ...(freeBytes < SCARCE_BYTES ? ["there is little free space"] : []),
+    ...((median ?? 0) > SLOW_SYNC_MS ? ["the disk is slow, and each commit waits for an fsync"] : []),
+  ];
+  return {
+    state: doubts.length === 0 ? "good" : "doubtful",
+    detail: `${directory}: ${renderBytes(freeBytes)} free${speed}`,
+    hint: doubts.length === 0 ? null : `Note: ${doubts.join("; ")}.`,
+  };
+}
+
+async function timeSyncs(directory: string): Promise<readonly number[]> {
+  const file = await open(directory, O_TMPFILE | constants.O_RDWR, 0o600).catch((error: unknown) => {
+    // Some file systems do not support such files.
+    if (error instanceof Error && "code" in error && NO_TMPFILE.has(error.code)) return null;
+    throw error;
+  });
+  if (file === null) return [];
+  const times: number[] = [];
+  const untilMs = systemClock.nowMs() + LOOK_MS;
+  try {
+    while (times.length === 0 || (times.length < SYNCS_MAX && systemClock.nowMs() < untilMs)) {
+      const beganMs = systemClock.nowMs();
+      await file.write(BLOCK);
+      await file.datasync();
+      times.push(systemClock.nowMs() - beganMs);
+    }
+  } finally {
+    await file.close();
+  }
+  return times;
+}
+
+const NO_TMPFILE: ReadonlySet<unknown> = new Set(["EOPNOTSUPP", "ENOTSUP", "EISDIR", "EINVAL"]);

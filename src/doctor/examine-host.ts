@@ -1,0 +1,123 @@
+/**
+ * `guacamole doctor`: whether a member will work on this host. It changes nothing. Checks that need no configuration also run without
+ * one.
+ */
+
+import { existsSync } from "node:fs";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { WARNINGS } from "../cluster/monitoring/warning-codes.ts";
+import type { Environment, MemberConfig } from "../config/config.ts";
+import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
+import { formatHostPort } from "../config/host-port.ts";
+import { keysInData } from "../config/paths-in-data.ts";
+import { mayBeSidecar } from "../config/sidecar.ts";
+import { whyServerIsLost } from "../host/members/former-supervisor.ts";
+import { whyNotMoved } from "../host/members/server-place.ts";
+import { majorOfData } from "../postgres/data-directory.ts";
+import { installationOf } from "../postgres/versions.ts";
+import { findServer } from "../supervisor/postmaster.ts";
+import { systemClock } from "../system/system-clock.ts";
+import { examineArchive } from "./archive.ts";
+import { examineBackups } from "./backups.ts";
+import { examineClock } from "./clock.ts";
+import { examineDisk } from "./disk.ts";
+import { examineFiles } from "./files.ts";
+import { examineFormerWays } from "./former-ways.ts";
+import { examineAddresses, examinePorts, examineSupervisor } from "./network.ts";
+import { examinePooler } from "./pooler.ts";
+import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
+import { examineRemoveIpc } from "./remove-ipc.ts";
+import { examineSpecFile } from "./spec-file.ts";
+
+/** @param configPath null: none was named. */
+export async function examineHost(
+  configPath: string | null,
+  environment: Environment,
+): Promise<readonly HostFinding[]> {
+  const { config, findings } = examineConfig(configPath, environment);
+  const installation = installationOf(
+    config?.postgres?.binDir ?? null,
+    environment["PATH"] ?? "",
+    config?.postgres == null ? null : majorOfData(config.postgres.dataDir),
+  );
+  if (config !== null && !installation.ok && mayBeSidecar(config))
+    return [...findings, ...(await examineSidecar(config))];
+  const isWitness = config !== null && config.postgres === null;
+  const programs = isWitness ? [] : [examinePrograms(installation)];
+  if (config === null) return [...findings, ...programs, examineClock()];
+  const { postgres, dataDir, watchdog, pooler } = config;
+  return [
+    ...findings,
+    ...programs,
+    ...examineChanges(config),
+    ...keysInData(config).map((key): HostFinding => {
+      const { meaning, remedy } = WARNINGS["path-in-data"];
+      return { subject: "configuration", state: "doubtful", detail: `${key}: ${meaning}`, hint: remedy };
+    }),
+    ...(postgres === null
+      ? []
+      : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
+    ...(postgres === null ? [] : await examineFormerWays(postgres)),
+    await examineDisk("member's disk", dataDir),
+    ...(postgres === null ? [] : [...examineBackups(postgres), ...examineArchive(postgres)]),
+    ...examineFiles(config, systemClock.wallMs()),
+    ...(await examineSpecFile(config)),
+    ...(await examinePorts(config)),
+    ...(postgres === null || pooler === null
+      ? []
+      : await examinePooler(pooler, postgres, environment["PATH"] ?? "")),
+    ...(await examineAddresses(config)),
+    examineClock(),
+    ...(postgres === null ? [] : examineRemoveIpc(postgres)),
+    ...(postgres === null ? [] : examineWatchdog(watchdog, postgres.user)),
+  ];
+}
+
+/** What the running server makes of a changed file. */
+function examineChanges(config: MemberConfig): readonly HostFinding[] {
+  const running = config.postgres && findServer(config.postgres.dataDir);
+  const detail = whyServerIsLost(config) ?? (running && whyNotMoved(config.postgres, running.place));
+  return detail === null ? [] : [{ subject: "configuration", state: "wrong", detail, hint: null }];
+}
+
+/** PostgreSQL's programs, port, pooler and backups are in another container, and cannot be seen from here. */
+async function examineSidecar(config: MemberConfig): Promise<readonly HostFinding[]> {
+  return [
+    await examineSupervisor(config.supervisorSocket),
+    await examineDisk("member's disk", config.dataDir),
+    ...examineFiles(config, systemClock.wallMs()),
+    ...(await examineSpecFile(config)),
+    ...(await examinePorts({ ...config, postgres: null })),
+    ...(await examineAddresses(config)),
+    examineClock(),
+  ];
+}
+
+function examineConfig(
+  configPath: string | null,
+  environment: Environment,
+): { readonly config: MemberConfig | null; readonly findings: readonly HostFinding[] } {
+  const subject = "configuration";
+  const loaded = loadMemberConfig(configPath, environment);
+  if (!loaded.ok) {
+    const inPod =
+      environment["KUBERNETES_SERVICE_HOST"] === undefined
+        ? ""
+        : " In a pod, run this in the container 'member'.";
+    const hint =
+      configPath === null && !existsSync(USUAL_CONFIG) ? `There is no ${USUAL_CONFIG}.${inPod}` : null;
+    const findings = loaded.error.map((detail): HostFinding => ({ subject, state: "wrong", detail, hint }));
+    return { config: null, findings };
+  }
+  const { name, api, warnings } = loaded.value;
+  const detail = `member ${name}, API on ${formatHostPort(api.listen)}`;
+  return {
+    config: loaded.value,
+    findings: [
+      { subject, state: "good", detail, hint: null },
+      ...warnings.map(
+        (warning): HostFinding => ({ subject, state: "doubtful", detail: warning, hint: null }),
+      ),
+    ],
+  };
+}

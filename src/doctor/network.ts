@@ -1,0 +1,180 @@
+import { lookup } from "node:dns/promises";
+import { BESIDE_PATRONI } from "../api/server/listen-api.ts";
+import { parseIpAddress } from "../base/ip-network.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { apiSocketPath, type MemberConfig } from "../config/config.ts";
+import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
+import { awaitsHealthPort, isPatronisHost } from "../host/adopt/patronis-port.ts";
+import { socketNow } from "../host/members/server-place.ts";
+import { sharedPorts } from "../host/status/shared-ports.ts";
+import { tryPort } from "../host/try-port.ts";
+import { allPostgresIn, directoryId } from "../system/own-processes.ts";
+import { systemClock } from "../system/system-clock.ts";
+
+/** Whether the member and its PostgreSQL could listen where they are told to. */
+export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {
+  const { api, peer, postgres, certificateListen, healthListen, dataDir } = config;
+  const isAwaited = awaitsHealthPort(config);
+  const ofMember: readonly (readonly [string, HostPort | null])[] = [
+    ["api.listen", api.listen],
+    ["peer.listen", peer.listen],
+    ["api.certificate-listen", certificateListen],
+    ["api.health-listen", isAwaited ? null : healthListen],
+  ];
+  // Whoever runs here already has them.
+  const isMemberUp = await answers(apiSocketPath(dataDir));
+  const isPostgresUp = postgres !== null && runsPostgres(postgres.dataDir);
+  // The supervisor answers health checks for a member that is gone, and hands these back.
+  const shared = isMemberUp ? [] : await sharedPorts(config.supervisorSocket, systemClock);
+  const wanted = [
+    ...(isMemberUp ? [] : ofMember.filter(([, listen]) => !shared.includes(listen?.port ?? 0))),
+    ...(postgres === null || isPostgresUp ? [] : [["postgres.listen", postgres.listen] as const]),
+  ].flatMap(([key, listen]) => (listen === null ? [] : [{ key, listen }]));
+  const tried = wanted.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
+  const subject = "ports";
+  const hintFor = (key: string) =>
+    key === "api.listen" && isPatronisHost(config) ? `${BESIDE_PATRONI}.` : null;
+  const wrong = tried.flatMap(({ key, listen, why }): HostFinding[] =>
+    why === null
+      ? []
+      : [
+          {
+            subject,
+            state: "wrong",
+            detail: `${formatHostPort(listen)} (${key}) ${why}`,
+            hint: hintFor(key),
+          },
+        ],
+  );
+  if (wrong.length > 0) return wrong;
+  const running = [
+    ...(isMemberUp ? [`guacamole uses ${portsOf(ofMember.map(([, listen]) => listen))}`] : []),
+    ...(isPostgresUp ? [`PostgreSQL uses ${socketNow(postgres).port}`] : []),
+    ...(isAwaited ? [`${portsOf([healthListen])} is opened once Patroni is paused and has ended`] : []),
+  ];
+  const ports = portsOf(wanted.map(({ listen }) => listen));
+  const detail = [...running, ...(ports === "" ? [] : [`free: ${ports}`])].join("; ");
+  return [{ subject, state: "good", detail, hint: null }];
+}
+
+/** Of a member that lacks PostgreSQL's programs, and waits for another container. */
+export async function examineSupervisor(socket: string): Promise<HostFinding> {
+  const subject = "PostgreSQL";
+  if (await answers(socket)) {
+    const detail = `its supervisor listens on ${socket}; its container is not checked`;
+    return { subject, state: "good", detail, hint: null };
+  }
+  const detail = `its binaries are not installed here, and no supervisor listens on ${socket}`;
+  const hint =
+    "Start PostgreSQL's container with that directory as a shared volume, or install PostgreSQL here.";
+  return { subject, state: "wrong", detail, hint };
+}
+
+function portsOf(listens: readonly (HostPort | null)[]): string {
+  return listens.flatMap((listen) => (listen === null ? [] : [listen.port])).join(", ");
+}
+
+/** Whether others can make something of the addresses that they are told. */
+export async function examineAddresses({
+  api,
+  peer,
+  postgres,
+}: MemberConfig): Promise<readonly HostFinding[]> {
+  const subject = "addresses";
+  const endpoints = [
+    { key: "api", ...api },
+    { key: "peer", ...peer },
+    ...(postgres === null ? [] : [{ key: "postgres", ...postgres }]),
+  ];
+  const hosts = [...new Set(endpoints.flatMap(({ advertise }) => parseHostPort(advertise)?.host ?? []))];
+  const found = await Promise.all(hosts.map(async (host) => ({ host, addresses: await addressesOf(host) })));
+  const unknown = found.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host);
+  if (unknown.length > 0) {
+    const detail = `${unknown.join(", ")} cannot be resolved on this host, but is advertised to the other members`;
+    return [{ subject, state: "wrong", detail, hint: "Correct the 'advertise' setting, or DNS." }];
+  }
+  const ipv6Only = found.filter(({ addresses }) => !addresses.some(isIPv4)).map(({ host }) => host);
+  const deaf = endpoints
+    .filter(
+      ({ listen, advertise }) =>
+        isIPv4(listen.host) && ipv6Only.includes(parseHostPort(advertise)?.host ?? ""),
+    )
+    .map(({ key }) => `${key}.listen`);
+  if (deaf.length > 0) {
+    const detail = `others connect to ${ipv6Only.join(", ")} by IPv6, but only an IPv4 address is set in ${deaf.join(", ")}`;
+    return [
+      { subject, state: "doubtful", detail, hint: 'Listen on "[::]:PORT", and for PostgreSQL on "*:PORT".' },
+    ];
+  }
+  const other = endpoints.flatMap(({ key, listen, advertise }) => {
+    const port = parseHostPort(advertise)?.port;
+    return port === undefined || port === listen.port ? [] : [{ key, port, listened: listen.port }];
+  });
+  if (other.length > 0) {
+    const detail = other
+      .map(({ key, port, listened }) => `${key} listens on port ${listened}, and others connect to ${port}`)
+      .join("; ");
+    const hint = `That is correct if the port is forwarded. Otherwise set ${other.map(({ key }) => `${key}.listen`).join(" and ")}, too.`;
+    return [{ subject, state: "doubtful", detail, hint }];
+  }
+  const own = found.filter(({ addresses }) => isLoopback(addresses[0] ?? ""));
+  if (own.length > 0) {
+    const detail = `other hosts are told to connect to ${own.map(({ host }) => host).join(", ")}, which is a loopback address`;
+    return [
+      {
+        subject,
+        state: "doubtful",
+        detail,
+        hint: "That only works if all members run on this machine. Otherwise correct 'advertise' in guacamole.toml.",
+      },
+    ];
+  }
+  return [{ subject, state: "good", detail: `others connect to ${hosts.join(", ")}`, hint: null }];
+}
+
+async function addressesOf(host: string): Promise<readonly string[]> {
+  try {
+    return (await lookup(host, { all: true })).map(({ address }) => address);
+  } catch {
+    // For whatever reason: nobody can connect to it.
+    return [];
+  }
+}
+
+function isIPv4(address: string): boolean {
+  return parseIpAddress(address)?.length === 4;
+}
+
+function isLoopback(address: string): boolean {
+  return address.startsWith("127.") || address === "::1";
+}
+
+const WHY: Readonly<Record<string, string>> = {
+  EADDRINUSE: "is used by another program: stop it, or choose another port",
+  EACCES: "needs root: choose a port above 1023",
+  EADDRNOTAVAIL: "is not an address of this host",
+};
+
+/** Null: somebody could listen there now. */
+export function whyNotListen(listen: HostPort): string | null {
+  const refused = tryPort(listen);
+  return refused === null ? null : (WHY[refused.code] ?? `cannot be listened on: ${refused.why}`);
+}
+
+/** One on data that is no cluster's is another program, which has the port. */
+function runsPostgres(dataDir: string): boolean {
+  const directory = directoryId(dataDir);
+  return directory !== null && allPostgresIn(directory).length > 0;
+}
+
+/** Whether somebody listens on a Unix socket. */
+async function answers(unix: string): Promise<boolean> {
+  try {
+    const socket = await Bun.connect({ unix, socket: { data() {} } });
+    socket.end();
+    return true;
+  } catch {
+    // Nobody does, or nobody lets us: the ports tell.
+    return false;
+  }
+}

@@ -1,0 +1,80 @@
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+import type { Result } from "../base/result.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import { MAKE_ROOM } from "../cluster/adopt/make-room.ts";
+import { UNTESTED_HINT, whyUntested } from "../cluster/members/tested-majors.ts";
+import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
+import { mountPointsUnder } from "../disk/mount-point.ts";
+import { inspectDataDirectory } from "../postgres/data-directory.ts";
+import type { Installation } from "../postgres/versions.ts";
+import { nearestExisting } from "../supervisor/parameters/machine.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
+import { allPostgresIn, directoryId } from "../system/own-processes.ts";
+import { whyNotWritable } from "../system/write-access.ts";
+
+export function examinePrograms(installation: Result<Installation, string>): HostFinding {
+  const subject = "PostgreSQL";
+  if (!installation.ok) return { subject, state: "wrong", detail: installation.error, hint: null };
+  const { version, major, binDirectory } = installation.value;
+  const detail = `${version} in ${binDirectory}`;
+  const untested = whyUntested(major);
+  if (untested === null) return { subject, state: "good", detail, hint: null };
+  return { subject, state: "doubtful", detail: `${detail}: ${untested}`, hint: UNTESTED_HINT };
+}
+
+/** What is in the data directory, and whether PostgreSQL's system user may put one into its place. */
+export function examineData(
+  { dataDir, user }: PostgresConfig,
+  installation: Result<Installation, string>,
+): HostFinding {
+  const subject = "PostgreSQL's data";
+  const { stateDirectory, dataDirectory } = statePaths(dataDir);
+  const parent = nearestExisting(dirname(stateDirectory));
+  // What is not there yet root makes, for that user.
+  const isMade = process.getuid?.() === 0 && parent !== dirname(stateDirectory);
+  // Where the data directory is a link, what it leads to is replaced, and not the link.
+  const beside = dataDirectory === dataDir ? null : dirname(dataDirectory);
+  const flaw = whyNotWritable(isMade ? null : parent, user) ?? whyNotWritable(beside, user);
+  if (flaw !== null) {
+    const hint = `guacamole keeps its files next to ${dataDir}, so that cannot be a mount point: use a directory inside it.`;
+    return { subject, state: "wrong", detail: flaw, hint };
+  }
+  const contents = inspectDataDirectory(dataDir, installation.ok ? installation.value.major : 0);
+  const directory = directoryId(dataDir);
+  const [running] = directory === null ? [] : allPostgresIn(directory);
+  // Without programs nothing is known of whose version it should be: that is said of them.
+  if (contents.kind === "foreign" && installation.ok) {
+    // Its programs are missing, and nothing is wrong with the data.
+    if (contents.isOfOtherMajor === true)
+      return { subject, state: "wrong", detail: contents.detail, hint: null };
+    if (running === undefined)
+      return { subject, state: "wrong", detail: contents.detail, hint: `It is left as it is. ${MAKE_ROOM}.` };
+    const detail = `${contents.detail}; its server runs (process ${running.pid})`;
+    const hint =
+      "To make it the first primary of a new cluster, use 'guacamole adopt'. Otherwise set postgres.data-dir to another directory.";
+    return { subject, state: "doubtful", detail, hint };
+  }
+  const [mounted] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];
+  if (mounted !== undefined) {
+    const detail = `${mounted} is a mount point, so this member cannot be cloned again`;
+    const hint = "Mount that disk elsewhere, and put a symbolic link to a directory on it in this place.";
+    return { subject, state: "doubtful", detail, hint };
+  }
+  const detail =
+    contents.kind === "absent" ? `${dataDir} will be created` : `${dataDir} belongs to a guacamole cluster`;
+  return { subject, state: "good", detail, hint: null };
+}
+
+/** Never opened: it would begin to count. */
+export function examineWatchdog({ mode, device }: WatchdogConfig, user: string): readonly HostFinding[] {
+  if (mode === "off") return [];
+  const subject = "watchdog";
+  const isThere = existsSync(device);
+  const flaw = isThere ? whyNotWritable(device, user) : `${device} does not exist`;
+  if (flaw === null) return [{ subject, state: "good", detail: device, hint: null }];
+  const hint = isThere
+    ? "A udev rule can give it to that user."
+    : "'modprobe softdog' creates one if the hardware has none.";
+  return [{ subject, state: mode === "required" ? "wrong" : "doubtful", detail: flaw, hint }];
+}

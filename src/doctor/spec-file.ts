@@ -1,0 +1,49 @@
+/** Checks the spec file as the member will read it: its form, this cluster's block, and the files of its secrets. */
+import { statSync } from "node:fs";
+import type { SitePlan } from "../bootstrap/founder-options.ts";
+import type { HostFinding } from "../cli/members/host-finding.ts";
+import type { MemberConfig } from "../config/config.ts";
+import { readPlan } from "../host/members/read-plan.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
+import { asSystemUser } from "../system/system-user.ts";
+
+/** Values that only PostgreSQL can judge are tried when the file is applied. */
+export async function examineSpecFile(config: MemberConfig): Promise<readonly HostFinding[]> {
+  if (config.founding === null) return [];
+  const subject = "spec file";
+  const { clusterName, specFile = "the chart's spec" } = config.founding;
+  const plan = await readPlan(config, clusterName);
+  if (!plan.ok) return [{ subject, state: "wrong", detail: plan.error, hint: null }];
+  if (plan.value === null) return [];
+  const closed = whyClosed(config, [config.founding.specFile ?? [], plan.value.files].flat());
+  if (closed !== null)
+    return [
+      {
+        subject,
+        state: "wrong",
+        detail: closed,
+        hint: "The member runs as that user: change the owner or the mode.",
+      },
+    ];
+  const hint =
+    "Its settings apply until the cluster is initialized. After that, apply changes with 'guacamole apply -f FILE'.";
+  const detail = `${specFile}, for ${clusterName}${linksOf(plan.value)}`;
+  return [{ subject, state: "good", detail, hint: config.founding.specFile === undefined ? null : hint }];
+}
+
+/** Root reads every file. The member runs as PostgreSQL's user, unless its own directory shows that it runs as root. */
+function whyClosed({ dataDir, postgres }: MemberConfig, files: readonly string[]): string | null {
+  if (process.getuid?.() !== 0 || statSync(dataDir, { throwIfNoEntry: false })?.uid === 0) return null;
+  const user = postgres?.user ?? "postgres";
+  const closed = [...new Set(files)].filter((file) => {
+    const command = asSystemUser(user, ["test", "-r", file]);
+    // A user that is missing is told with PostgreSQL's data.
+    return command.ok && !runBlocking(command.value, { deadlineMs: BRIEF_MS_MAX }).ok;
+  });
+  return closed.length === 0 ? null : `the system user ${user} cannot read ${closed.join(", ")}`;
+}
+
+function linksOf({ follow, followers }: SitePlan): string {
+  if (follow !== null) return `, a standby cluster of ${"site" in follow ? follow.site : "a server"}`;
+  return followers.map(({ site }) => `, with the standby cluster ${site}`).join("");
+}

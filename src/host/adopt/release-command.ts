@@ -1,0 +1,190 @@
+/** `guacamole release`: leaves a plain PostgreSQL on this host, with its configuration in its usual files. */
+
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Released } from "../../cli/adopt/released.ts";
+import { pathWord } from "../../cluster/adopt/former-starts.ts";
+import { directoryInCommand, quoted } from "../../cluster/backup/archive-setting.ts";
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
+import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
+import { loadMemberConfig } from "../../config/config-file.ts";
+import { wasRemoved } from "../../consensus/removal-note.ts";
+import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { renderReleasedConf, upstreamCopies, usualPlaces } from "../../postgres/adopt/released-config.ts";
+import { guardPointerOf, withoutGuard } from "../../postgres/adopt/start-guard.ts";
+import { shellCommands } from "../../postgres/backup/shell-archive.ts";
+import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../../postgres/data-directory.ts";
+import { writeDataFile } from "../../postgres/data-files.ts";
+import { installationOf } from "../../postgres/versions.ts";
+import { storePaths } from "../../store/marker.ts";
+import { inspectStore } from "../../store/recover.ts";
+import { memberFilesOf } from "../../supervisor/identity/tls-files.ts";
+import { readJson } from "../../supervisor/json-file.ts";
+import { findLockHolder } from "../../supervisor/process/lock-holder.ts";
+import { StateLock, type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
+import { signalProcess } from "../../system/own-processes.ts";
+import { systemClock } from "../../system/system-clock.ts";
+import { alone } from "../data-lock.ts";
+import { endPooler } from "../pooler/stop-pooler.ts";
+import { reachSupervisor } from "../reach-supervisor.ts";
+import {
+  debiansPlaces,
+  formerOf,
+  freeName,
+  giveToDebian,
+  keepFormer,
+  liftGuards,
+  whyNotToDebian,
+} from "./release-former.ts";
+
+/** A clean shutdown writes a checkpoint. An older supervisor gives the whole of it this time. */
+const STOP_LIMIT = { deadlineMs: 300_000, whileAdvancing: true } as const;
+const END_MS_MAX = 20_000;
+const POLL_MS = 50;
+
+/** Refused while the member runs, and while another one could take over. `onChange` is told before PostgreSQL is stopped. */
+export async function release(
+  configPath: string | null,
+  onChange?: () => void,
+): Promise<Result<Released, string>> {
+  const config = loadMemberConfig(configPath, process.env);
+  if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
+  const { postgres, dataDir } = config.value;
+  if (postgres === null) return err("this host has no PostgreSQL, because its member is a witness");
+  return alone(dataDir, async () => {
+    const objection = whyNot(dataDir, postgres);
+    if (objection !== null) return err(objection);
+    const major = majorOfData(postgres.dataDir);
+    const installation = installationOf(postgres.binDir, process.env["PATH"] ?? "", major);
+    if (!installation.ok) return installation;
+    const { binDirectory } = installation.value;
+    const paths = statePaths(postgres.dataDir);
+    const lock = new StateLock(paths);
+    onChange?.();
+    const ended = await endPooler(config.value);
+    if (!ended.ok) return ended;
+    const stopped = await stopEverything(config.value, postgres, { binDirectory, paths, lock });
+    if (!stopped.ok) return stopped;
+    try {
+      return letGo(paths, binDirectory);
+    } finally {
+      lock.release();
+    }
+  });
+}
+
+/** Before anything is stopped. */
+function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): string | null {
+  const contents = inspectDataDirectory(dataDirectory, majorOfData(dataDirectory) ?? 0);
+  if (contents.kind === "absent") return `there is no data in ${dataDirectory}`;
+  if (contents.kind === "foreign")
+    return `it is released already, or was never managed by guacamole: ${contents.detail}`;
+  const paths = statePaths(dataDirectory);
+  if (existsSync(paths.rewindMarkFile) || existsSync(paths.cloneMarkFile))
+    return "its data is incomplete, because a rewind or a clone was interrupted: start guacamole, which completes it";
+  const closed = whyNotToDebian(formerOf(paths));
+  if (closed !== null) return closed;
+  const { database } = storePaths(dataDir);
+  // No cluster counts on it, and its database is erased.
+  if (wasRemoved(database)) return null;
+  const { state } = inspectStore(database);
+  if (state === null || state.members.length === 1 || (state.pauses ?? []).length > 0) return null;
+  return "the other members would fail over from this PostgreSQL when it stops. Start guacamole, run 'guacamole pause --reason …', and stop it again";
+}
+
+/** PostgreSQL, and then the supervisor, which would start it again. The lock shows that none is left. */
+async function stopEverything(
+  config: MemberConfig,
+  postgres: PostgresConfig,
+  { binDirectory, paths, lock }: { binDirectory: string; paths: StatePaths; lock: StateLock },
+): Promise<Result<null, string>> {
+  const supervisor = await reachSupervisor(config, postgres, binDirectory);
+  const stopped = await supervisor.request({ kind: "stop", mode: "fast", ...STOP_LIMIT });
+  supervisor.close();
+  if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
+  const holder = findLockHolder(paths);
+  if (holder !== null) signalProcess(holder, "SIGTERM");
+  const untilMs = systemClock.nowMs() + END_MS_MAX;
+  while (!lock.take()) {
+    if (systemClock.nowMs() > untilMs)
+      return err("the supervisor is still running in another container or service: stop it, and try again");
+    await systemClock.sleep(POLL_MS);
+  }
+  return ok(null);
+}
+
+/** The mark goes last: after an interruption the command can be repeated. */
+function letGo(paths: StatePaths, binDirectory: string): Result<Released, string> {
+  const { dataDirectory, stateDirectory } = paths;
+  const kept = readJson(paths.settingsFile);
+  if (!kept.ok) return err(kept.error);
+  if (kept.value === null) return err("PostgreSQL was never configured here: there is nothing to keep");
+  const { settings } = kept.value as { readonly settings: ManagedSettings };
+  const refusesRevoked = existsSync(paths.revocationsFile);
+  const former = formerOf(paths);
+  const hasOwnTls = existsSync(paths.ownTlsFile);
+  const usual = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked, hasOwnTls);
+  const places = former.debian === null ? usual : debiansPlaces(usual, former.debian);
+  const copies = (["hbaFile", "identFile", "caFile", "certificateFile", "keyFile"] as const).map(
+    (file) => [paths[file], places[file]] as const,
+  );
+  if (places.revocationsFile !== null) copies.push([paths.revocationsFile, places.revocationsFile]);
+  copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), places));
+  for (const [from, to] of copies) {
+    keepFormer(to);
+    const contents = readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, "");
+    // PostgreSQL refuses a key or a password file that the group may read.
+    if (/\.(key|pgpass)$/.test(to)) writeDurably(to, contents);
+    else writeDataFile(to, contents, to);
+  }
+  const text = renderReleasedConf(withoutOwnProgram(settings), baseOf(paths, usual.configFile), places);
+  keepFormer(usual.configFile);
+  if (former.debian === null) writeDataFile(usual.configFile, text, usual.configFile);
+  const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
+  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former)];
+  rmSync(guardPointerOf(dataDirectory), { force: true });
+  dropRetentionSlots(dataDirectory);
+  unmarkDataDirectory(dataDirectory);
+  const keptIn = freeName(`${stateDirectory}.released`);
+  renameDurably(stateDirectory, keptIn);
+  const { upstream } = settings;
+  const isStandby = existsSync(join(dataDirectory, "standby.signal"));
+  const byHand = [join(binDirectory, "pg_ctl"), "-D", dataDirectory, "-l", `${dataDirectory}.log`];
+  return ok({
+    dataDirectory,
+    follows: isStandby && upstream !== null ? `${upstream.host}:${upstream.port}` : null,
+    isStandby,
+    startCommand: debian?.startCommand ?? [...byHand, "start"].map(pathWord).join(" "),
+    ...(debian === null ? {} : { debianCluster: debian.cluster }),
+    notes,
+    keptIn,
+  });
+}
+
+/** The host may lose the executable next. */
+function withoutOwnProgram(settings: ManagedSettings): ManagedSettings {
+  const parameters = { ...settings.parameters };
+  for (const name of ["archive_command", "restore_command"] as const) {
+    const directory = directoryInCommand(parameters[name] ?? "");
+    if (directory !== null) parameters[name] = shellCommands(quoted(directory))[name];
+  }
+  return { ...settings, parameters };
+}
+
+/** Nobody would move them on. PostgreSQL is stopped, and at its start removes the slots whose directories end in `.tmp`. */
+function dropRetentionSlots(dataDirectory: string): void {
+  const slots = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slots))
+    if (isRetentionSlot(name) && !name.endsWith(".tmp"))
+      renameDurably(join(slots, name), join(slots, `${name}.tmp`));
+}
+
+/** The data directory's own settings. They are put aside first, because a release that was interrupted has replaced that file. */
+function baseOf({ stateDirectory }: StatePaths, baseFile: string): string {
+  const aside = join(stateDirectory, "base-at-release.conf");
+  if (!existsSync(aside))
+    writeDurably(aside, existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "utf8")) : "");
+  return readFileSync(aside, "utf8");
+}

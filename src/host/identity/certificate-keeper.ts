@@ -1,0 +1,312 @@
+/**
+ * Keeps a member's certificates valid: renews its own before it expires, reads the owner's again when its files change, trusts the CAs
+ * of the cluster state, and passes new certificates to everything that uses them, without a restart.
+ */
+
+import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { ClusterId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Result } from "../../base/result.ts";
+import {
+  type AuthorityStep,
+  authorityStep,
+  type CertificateAuthority,
+} from "../../cluster/identity/authority-change.ts";
+import type { CertificatesStatus } from "../../cluster/identity/certificates-status.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import {
+  type CertificateProblem,
+  certificateProblems,
+  whyRenew,
+} from "../../decision/identity/decide-renewal.ts";
+import {
+  type AgreedAuthorities,
+  authoritiesToTrust,
+  isOnlyNewsToTell,
+  mayStaySignedBy,
+} from "../../decision/identity/decide-trust.ts";
+import {
+  certificatesIn,
+  fingerprint,
+  isSignedBy,
+  type MemberSubject,
+  namesOf,
+  readCertificate,
+  renewMember,
+} from "../../peer/certificates.ts";
+import { type MemberTls, readMemberTls, writeMemberTls } from "../../store/member-files.ts";
+import { type AgreedRevocations, Revocations } from "../roles/revocations.ts";
+import type { OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
+
+/** A part of the member that uses certificates. */
+export interface CertificateTaker {
+  /** For the log. */
+  readonly name: string;
+  /** It also uses the owner's certificate. */
+  readonly showsOwn: boolean;
+  /** It refuses revoked certificates of roles. Absent: it never sees any. */
+  readonly refusesRevoked?: true;
+  /** Uses these from now on. After an error they are offered again at the next look. */
+  take(tls: MemberTls, own: OwnCertificate | null): Promise<Result<void, string>>;
+}
+
+export interface CertificateKeeperOptions {
+  readonly dataDirectory: string;
+  readonly subject: Omit<MemberSubject, "clusterId">;
+  /** The present cluster state. */
+  readonly cluster: () => AgreedCluster;
+  /** Whether this member knows the latest cluster state. */
+  readonly isUpToDate: () => Promise<boolean>;
+  /** Null: the API uses the member's certificate. */
+  readonly own: OwnCertificateFiles | null;
+  /** PostgreSQL has revocation lists of the owner's CAs. Absent: it has none. */
+  readonly needsLists?: () => boolean;
+  readonly takers: readonly CertificateTaker[];
+  /** The certificates that PostgreSQL has. Null: unknown. A member without PostgreSQL has no such function. */
+  readonly installed: (() => MemberTls | null) | null;
+  /** From 0 to 1, different for each member: how much earlier it renews. */
+  readonly earliness: number;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+type AgreedCluster = AgreedRevocations &
+  Pick<ClusterState, "formerAuthorities" | "revocationCount"> & { readonly clusterId: ClusterId };
+
+interface Signing {
+  readonly agreed: AgreedCluster;
+  readonly authority: CertificateAuthority;
+  readonly isOfAuthority: boolean;
+}
+
+/** How soon a changed file is noticed. */
+const LOOK_EVERY_MS = 5_000;
+/** While the CA is being replaced, other members wait for this one. */
+const CHANGING_LOOK_EVERY_MS = 500;
+
+export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implements SideLoop {
+  readonly name = "certificates";
+  readonly #waiting = new Set<CertificateTaker>();
+  #tls = readMemberTls(this.options.dataDirectory);
+  /** The certificates that all parts have taken. Null: unknown yet. */
+  #taken: MemberTls | null = null;
+  /** Which step of a CA replacement was known before that. Null: none. */
+  #takenStep: AuthorityStep | null = null;
+  readonly #revocations = new Revocations();
+  /** How many revocations are in the lists on disk, and in those of PostgreSQL. */
+  #revocationCount = 0;
+  #refusedCount = 0;
+  #renewalProblem: string | null = null;
+  #status: CertificatesStatus | null = null;
+  /** The names come from the configuration, which does not change while the process runs. */
+  #areNamesChecked = false;
+  readonly #read = remembering(readCertificate);
+  readonly #signerOf = remembering(signerOf);
+  readonly #describeTaken = remembering(describeTaken);
+
+  /** As of the last look. */
+  get status(): CertificatesStatus | null {
+    return this.#status;
+  }
+
+  /** @returns milliseconds until the next one. */
+  async turn(): Promise<number> {
+    await this.look();
+    return this.options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
+  }
+
+  /** Does everything that is due. Never rejects: failures are tried again at the next look. */
+  async look(): Promise<void> {
+    const { authorityChange } = this.options.cluster();
+    try {
+      await this.#trust();
+      await this.#renewIfDue();
+      this.#note(null);
+    } catch (error) {
+      this.#note(messageOf(error));
+    }
+    this.#lookAtOwn();
+    for (const taker of [...this.#waiting]) {
+      const taken = await taker.take(this.#tls, this.options.own?.present ?? null).catch(failed);
+      if (taken.ok) this.#waiting.delete(taker);
+      else this.options.log.warn("certificate.not-taken", { by: taker.name, why: taken.error });
+    }
+    const { installed } = this.options;
+    if (this.#waiting.size === 0 && (installed === null || isSame(installed(), this.#tls))) {
+      this.#taken = this.#tls;
+      this.#takenStep = authorityChange == null ? null : authorityStep(authorityChange);
+      if (installed === null || installed()?.revocationsPem === this.#tls.revocationsPem)
+        this.#refusedCount = this.#revocationCount;
+    }
+    this.#status = this.#describe();
+  }
+
+  /**
+   * Written to disk before it is used, so that a new CA is also trusted after a restart. A CA never comes without its revocation list,
+   * if there are lists.
+   */
+  async #trust(): Promise<void> {
+    const { cluster, clock, log } = this.options;
+    const agreed = cluster();
+    const trusted = authoritiesToTrust(agreedIn(agreed), certificatesIn(this.#tls.caPem));
+    const caPem = trusted.join("");
+    const before = this.#tls;
+    const { pem: revocationsPem, isWhole } = await this.#revocations.lists(
+      agreed,
+      trusted,
+      before.revocationsPem,
+      clock.wallMs(),
+      this.options.needsLists?.(),
+    );
+    if (caPem !== before.caPem) {
+      this.#replace({ ...before, caPem, revocationsPem });
+      log.info("certificate.authorities", { trusted: trusted.map(fingerprint).join(" ") });
+    } else if (revocationsPem !== before.revocationsPem) {
+      this.#replace({ ...before, revocationsPem }, ({ refusesRevoked }) => refusesRevoked === true);
+      log.info("certificate.revocations", { count: agreed.revocationCount ?? 0 });
+    }
+    if (isWhole) this.#revocationCount = agreed.revocationCount ?? 0;
+  }
+
+  #replace(tls: MemberTls, concerns: (taker: CertificateTaker) => boolean = () => true): void {
+    writeMemberTls(this.options.dataDirectory, tls);
+    this.#tls = tls;
+    for (const taker of this.options.takers) if (concerns(taker)) this.#waiting.add(taker);
+  }
+
+  async #renewIfDue(): Promise<void> {
+    const { clock, earliness, log } = this.options;
+    const { agreed, authority, isOfAuthority } = await this.#signing();
+    const { clusterId } = agreed;
+    const subject = { ...this.options.subject, clusterId };
+    const present = this.#read(this.#tls.certificatePem);
+    const ofAuthority = this.#read(authority.certificatePem);
+    const wanted = {
+      names: this.#areNamesChecked ? present.names : namesOf(subject),
+      isOfAuthority,
+      authorityStartsMs: ofAuthority.notBeforeMs,
+      authorityEndsMs: ofAuthority.notAfterMs,
+    };
+    const reason = whyRenew(present, wanted, clock.wallMs(), earliness);
+    if (reason !== null) {
+      const certificatePem = await renewMember(authority, this.#tls, subject, clock.wallMs());
+      this.#replace({ ...this.#tls, certificatePem });
+      const until = new Date(this.#read(certificatePem).notAfterMs).toISOString();
+      log.info("certificate.renewed", { reason, until });
+    }
+    this.#areNamesChecked = true;
+  }
+
+  /**
+   * The CA that signs for this member now, and whether its certificate may stay. If the member may have an old state, it keeps its CA.
+   */
+  async #signing(): Promise<Signing> {
+    const { cluster, isUpToDate } = this.options;
+    const signer = this.#signerOf(this.#tls);
+    const known = cluster();
+    const other = known.authorityChange?.other;
+    if (other !== undefined && isOnlyNewsToTell(agreedIn(known), signer) && !(await isUpToDate()))
+      return { agreed: known, authority: other, isOfAuthority: true };
+    const agreed = cluster();
+    const isOfAuthority = mayStaySignedBy(agreedIn(agreed), signer);
+    return { agreed, authority: agreed.authority, isOfAuthority };
+  }
+
+  #lookAtOwn(): void {
+    const { own, log } = this.options;
+    const look = own?.look() ?? { kind: "unchanged" };
+    if (look.kind === "changed") {
+      for (const taker of this.options.takers) if (taker.showsOwn) this.#waiting.add(taker);
+      log.info("certificate.own-changed", { until: new Date(look.certificate.endsAtMs).toISOString() });
+    }
+    if (look.kind === "unusable") log.warn("certificate.own-unusable", { why: look.why });
+  }
+
+  #note(problem: string | null): void {
+    if (problem !== null && problem !== this.#renewalProblem)
+      this.options.log.warn("certificate.not-renewed", { why: problem });
+    this.#renewalProblem = problem;
+  }
+
+  #describe(): CertificatesStatus {
+    const { own, cluster, clock } = this.options;
+    const member = this.#read(this.#tls.certificatePem);
+    const authorityEndsMs = this.#read(cluster().authority.certificatePem).notAfterMs;
+    const ownEndsMs = own?.present.endsAtMs ?? null;
+    return {
+      memberEndsAtMs: member.notAfterMs,
+      apiEndsAtMs: ownEndsMs ?? member.notAfterMs,
+      authorityEndsAtMs: authorityEndsMs,
+      problems: [
+        ...(this.#renewalProblem === null
+          ? []
+          : [`its certificate was not renewed: ${this.#renewalProblem}`]),
+        ...(own?.problem == null ? [] : [`the API keeps the old certificate: ${own.problem}`]),
+        ...[...this.#waiting].map(({ name }) => `${name} has not loaded the new certificate yet`),
+        ...certificateProblems({ member, ownEndsMs, authorityEndsMs }, clock.wallMs()).map(say),
+      ],
+      ...(this.#taken === null ? {} : this.#describeTaken(this.#taken)),
+      ...(this.#takenStep === null ? {} : { step: this.#takenStep }),
+      ...(this.#refusedCount === 0 ? {} : { revocations: this.#refusedCount }),
+    };
+  }
+}
+
+/** There are never more in use at a time. Others are read again. */
+const REMEMBERED_MAX = 8;
+
+/** Certificates do not change. Without this, each look would read them all, a fifth of an idle member's work. */
+function remembering<K, V>(read: (what: K) => V): (what: K) => V {
+  const known = new Map<K, V>();
+  return (what) => {
+    const before = known.get(what);
+    if (before !== undefined) return before;
+    const value = read(what);
+    if (known.size >= REMEMBERED_MAX) known.clear();
+    known.set(what, value);
+    return value;
+  };
+}
+
+function describeTaken(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "issuer"> {
+  const signer = signerOf(tls);
+  const trusted = certificatesIn(tls.caPem).map(fingerprint);
+  return { trusted, ...(signer === null ? {} : { issuer: fingerprint(signer) }) };
+}
+
+/** The one of the trusted CAs on disk. Null: none of them. */
+function signerOf({ certificatePem, caPem }: MemberTls): string | null {
+  return certificatesIn(caPem).find((authority) => isSignedBy(certificatePem, authority)) ?? null;
+}
+
+function agreedIn({ authority, authorityChange, formerAuthorities = [] }: AgreedCluster): AgreedAuthorities {
+  const textOf = (pem: string): string => certificatesIn(pem)[0] ?? pem;
+  return {
+    signing: textOf(authority.certificatePem),
+    other: authorityChange == null ? null : textOf(authorityChange.other.certificatePem),
+    isOtherNext: authorityChange?.step === "trust",
+    former: formerAuthorities.map(textOf),
+  };
+}
+
+function isSame(one: MemberTls | null, other: MemberTls): boolean {
+  return one?.caPem === other.caPem && one.certificatePem === other.certificatePem;
+}
+
+function say({ kind, endsMs }: CertificateProblem): string {
+  const until = new Date(endsMs).toISOString();
+  switch (kind) {
+    case "overdue":
+      return `its certificate is valid until ${until} only, and was not renewed`;
+    case "own-ends":
+      return `the API's own certificate is valid until ${until} only: replace its files`;
+    case "authority-ends":
+      return `the cluster's certificate authority is valid until ${until} only: 'guacamole certificates rotate-authority' replaces it`;
+  }
+}
+
+function failed(error: unknown): Result<void, string> {
+  return { ok: false, error: messageOf(error) };
+}

@@ -1,0 +1,22 @@
+/** Empty pods form no cluster behind a Service that has had one: its data may be in a pod that starts later. */
+
+import { forgetCommand, readSlice } from "../../agent/kubernetes/slice-object.ts";
+import type { Hold } from "../../bootstrap/founder-options.ts";
+import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
+import { kubernetesApi } from "./kubernetes-api.ts";
+
+/** Null: the primary's Service has had no cluster. It also protects one that has no backups. */
+export async function holdForService(config: KubernetesConfig): Promise<Hold | null> {
+  const { primaryService } = config;
+  if (primaryService === null) return null;
+  const but = (why: string) => ({ kind: "ask", why: `all hosts that answer are empty, but ${why}` }) as const;
+  const found = await kubernetesApi(config).get("EndpointSlice", primaryService);
+  if (!found.ok)
+    return found.error.status === 404
+      ? null
+      : but(`the Service ${primaryService} may belong to an earlier cluster: ${found.error.why}`);
+  if (readSlice(found.value).stamp === null) return null;
+  return but(
+    `the Service ${primaryService} belonged to an earlier cluster of PostgreSQL servers: start a pod that has their data, or allow a new, empty cluster with '${forgetCommand(config, found.value)}'`,
+  );
+}

@@ -1,0 +1,151 @@
+/** The program of the chart's hooks (`templates/hooks.yaml`). It changes nothing. Helm fails only if it ends with the exit code of a refusal. */
+import { readFile } from "node:fs/promises";
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { EXIT } from "../../cli/client/exit-code.ts";
+import { apiAddressIn } from "../../config/kubernetes-config.ts";
+import { decideRollout, type RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
+import { decideSpecWait, newSpecWatch, type SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
+import { unlessMissing } from "../../disk/missing.ts";
+import { whyMalformed } from "../members/read-plan.ts";
+import { kubernetesApi } from "./kubernetes-api.ts";
+import { ReleaseReader } from "./release-reader.ts";
+
+/** The spec of the revision that is to come. */
+const NEXT_SPEC = "/etc/guacamole/next/spec.yaml";
+const LOOK_MS = 1_000;
+
+interface Hook {
+  readonly name: string;
+  readonly namespace: string;
+  readonly reader: ReleaseReader;
+  readonly clock: Clock;
+  readonly say: (line: string) => void;
+}
+
+/** Each returns its refusal. Null: there is none. */
+const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> = {
+  async check(hook) {
+    const refusal = (await whyNotSpec(hook)) ?? whyNotRollout(hook, await readRollout(hook));
+    // With --wait, Helm runs no later hook and prints no notes until the pods are ready.
+    if (refusal === null) hook.say(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
+    return (
+      refusal &&
+      `${refusal}\nNothing was changed. To continue anyway, add --no-hooks, or set the value skipChecks.`
+    );
+  },
+  async rollback(hook) {
+    return ofRollback(hook, whyNotRollout(hook, await readRollout(hook)));
+  },
+  /** Stopping all pods mends nothing, so silence does not let it pass. */
+  async "rollback-to-recover"(hook) {
+    if ((await readRollout(hook))?.replicas === 0) return null;
+    const why = `That revision has the value 'recover', which stops all pods. 'helm -n ${hook.namespace} history ${hook.name}' lists the others.`;
+    return ofRollback(hook, why);
+  },
+  spec: awaitSpec,
+};
+
+/** @returns the exit code. */
+export async function runHelmHook(
+  [moment = "", namespace = "", name = "", members = "", templateHash = ""]: readonly string[],
+  env: Readonly<Record<string, string | undefined>>,
+  clock: Clock,
+  say: Hook["say"],
+): Promise<number> {
+  const run = Object.hasOwn(MOMENTS, moment) ? MOMENTS[moment] : undefined;
+  if (run === undefined || !/^\d{1,2}$/.test(members) || !env["KUBERNETES_SERVICE_HOST"]) {
+    say("Nothing is checked: this is for the hooks of the Helm chart of the same release.");
+    return EXIT.usage;
+  }
+  const api = kubernetesApi({ apiAddress: apiAddressIn(env) });
+  const reader = new ReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
+  const refusal = await run({ name, namespace, reader, clock, say });
+  if (refusal === null) return EXIT.ok;
+  // Helm 4 prints all lines as one quoted text.
+  say(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${moment}' shows this again.`);
+  return EXIT.refused;
+}
+
+/** Only its form: all else may depend on the pods that are to come. A spec that stays as it is does not hold up another change. */
+async function whyNotSpec({ name, reader, say }: Hook): Promise<string | null> {
+  const text = await unlessMissing(readFile(NEXT_SPEC, "utf8"));
+  if (text === null) return null;
+  const present = await reader.specText().catch((error: unknown) => {
+    say(`The spec is not checked: ${messageOf(error)}.`);
+    return text;
+  });
+  const why = present === text ? null : await whyMalformed(text, name);
+  return why && `The spec is refused: ${why}.`;
+}
+
+function readRollout({ reader, say }: Hook): Promise<RolloutView | null> {
+  return reader.rollout().catch((error: unknown) => {
+    say(`The pods are not checked: ${messageOf(error)}.`);
+    return null;
+  });
+}
+
+function whyNotRollout({ name, namespace }: Hook, view: RolloutView | null): string | null {
+  const decision = view && decideRollout(view);
+  if (decision?.reason !== "takes-majority") return null;
+  const { ending, down } = decision;
+  const kubectl = `kubectl -n ${namespace}`;
+  const harm = `would lose the Raft quorum, and stop all writes. Not ready: ${down.join(", ")}. Bring those pods back first.`;
+  if (ending === null) return `Scaling down ${harm}`;
+  const strategy = (type: string) =>
+    `${kubectl} patch statefulset ${name} -p 'spec: {updateStrategy: {type: ${type}, rollingUpdate: null}}'`;
+  return `The restart of ${ending} ${harm}
+If this change is what repairs them, apply it to them first:
+  ${strategy("OnDelete")}
+  (the same helm command again, without --wait)
+  ${kubectl} delete pod ${down.join(" ")}
+  ${kubectl} wait --for=condition=Ready --timeout=1h pod ${down.join(" ")}
+  ${strategy("RollingUpdate")}`;
+}
+
+function ofRollback({ name, namespace }: Hook, refusal: string | null): string | null {
+  if (refusal === null) return null;
+  return `${refusal}
+Nothing was changed. To continue anyway, add --no-hooks.
+Helm keeps a refused rollback as pending, and refuses upgrades until you remove it:
+  kubectl -n ${namespace} delete secret -l owner=helm,name=${name},status=pending-rollback`;
+}
+
+function statusCommand({ name, namespace }: Hook): string {
+  return `'kubectl -n ${namespace} exec ${name}-0 -c postgres -- guacamole status'`;
+}
+
+async function awaitSpec(hook: Hook): Promise<string | null> {
+  const { reader, clock, say } = hook;
+  const status = statusCommand(hook);
+  const told = new Set<string>();
+  const tell = (line: string) => {
+    if (!told.has(line)) say(line);
+    told.add(line);
+    return null;
+  };
+  let watch = newSpecWatch(clock.nowMs());
+  for (let look: SpecLook = { isApplied: false, verdict: null, pods: [] }; ; await clock.sleep(LOOK_MS)) {
+    try {
+      look = await reader.specLook();
+    } catch (error) {
+      tell(`The release cannot be read: ${messageOf(error)}.`);
+    }
+    const step = decideSpecWait(watch, look, clock.nowMs());
+    switch (step.reason) {
+      case "applied":
+        return tell("The spec is applied.");
+      case "accepted":
+        return tell(`The spec is accepted. The cluster waits for another site or server: see ${status}.`);
+      case "not-known":
+        return tell(`It is not known whether the members accept the spec: see ${status}.`);
+      case "refused":
+        return `The spec is refused: ${step.why}\nThe members keep retrying it. Correct the value 'spec', and run 'helm upgrade'.`;
+      case "waits":
+        watch = step.watch;
+        if (look.verdict !== null)
+          tell(`The spec is tried again, after this answer: ${look.verdict.refusal}`);
+    }
+  }
+}

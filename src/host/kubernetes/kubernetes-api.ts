@@ -1,0 +1,66 @@
+/** Reads and replaces single objects in Kubernetes, as the pod's service account. */
+
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Answered, KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { jsonObjectIn } from "../../base/nesting.ts";
+import { err, ok } from "../../base/result.ts";
+import { shortened } from "../../base/shortened.ts";
+import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
+import { http } from "../../system/http.ts";
+
+const COLLECTIONS = {
+  EndpointSlice: (namespace: string) => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`,
+  Secret: (namespace: string) => `/api/v1/namespaces/${namespace}/secrets`,
+  Pod: (namespace: string) => `/api/v1/namespaces/${namespace}/pods`,
+  StatefulSet: (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/statefulsets`,
+};
+
+/** A change of the primary waits behind a request that hangs. */
+const DEADLINE_MS = 3_000;
+/** A Secret holds up to a mebibyte, in base64. */
+const BYTES_MAX = 4 * 1024 * 1024;
+export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress">): KubernetesApi {
+  const send = async (
+    kind: KubernetesObject["kind"],
+    name: string,
+    body: KubernetesObject | null,
+  ): Answered => {
+    const unusable = (cause: string) =>
+      err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
+    // Kubernetes replaces the token before it expires.
+    const account = await Promise.all(
+      ["token", "ca.crt", "namespace"].map((file) => readFile(join(ACCOUNT_DIR, file), "utf8")),
+    ).catch(messageOf);
+    if (typeof account === "string") return unusable(account);
+    const [token, ca = "", namespace = ""] = account.map((text) => text.trim());
+    const answer = await http({
+      url: `https://${apiAddress}${COLLECTIONS[kind](namespace)}/${name}`,
+      route: "direct",
+      deadlineMs: DEADLINE_MS,
+      method: body === null ? "GET" : "PUT",
+      headers: { authorization: `Bearer ${token}`, "user-agent": "guacamole" },
+      body: body === null ? undefined : JSON.stringify(body),
+      tls: { ca },
+      reusesConnection: true,
+      reads: BYTES_MAX,
+    });
+    if (!answer.ok) return unusable(answer.error.why);
+    const { isOk, status, text } = answer.value;
+    const object = isOk ? jsonObjectIn<Partial<KubernetesObject>>(text) : null;
+    if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
+    return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
+  };
+  return {
+    get: (kind, name) => send(kind, name, null),
+    replace: (object) => send(object.kind, object.metadata.name, object),
+  };
+}
+
+/** Only the message: anything else may be the contents of a Secret. */
+function messageIn(text: string): string {
+  return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
+}

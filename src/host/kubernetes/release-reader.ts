@@ -1,0 +1,130 @@
+/** Reads the objects of a release, for Helm's hooks. */
+import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
+import { readSlice } from "../../agent/kubernetes/slice-object.ts";
+import {
+  APPLIED_ANNOTATION,
+  APPLIED_TO_ANNOTATION,
+  appliedMarkOf,
+  textIn,
+  verdictIn,
+} from "../../agent/kubernetes/wanted-secret.ts";
+import { namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { formatHostPort } from "../../config/host-port.ts";
+import type { PodView, RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
+import type { SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
+import { http } from "../../system/http.ts";
+
+/** The fields that are read. */
+interface Pod {
+  readonly metadata: { readonly uid: string; readonly deletionTimestamp?: string };
+  readonly spec: {
+    readonly initContainers?: readonly {
+      readonly name: string;
+      readonly env?: readonly { readonly name: string; readonly value?: string }[];
+      readonly readinessProbe?: { readonly httpGet?: { readonly path: string; readonly port: number } };
+    }[];
+  };
+  readonly status: {
+    readonly podIP?: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+  };
+}
+
+interface StatefulSet {
+  readonly metadata: { readonly namespace: string };
+  readonly spec: { readonly replicas: number; readonly updateStrategy: { readonly type: string } };
+  readonly status: { readonly readyReplicas?: number };
+}
+
+const PROBE_MS = 3_000;
+
+/** Each read throws an `Error` if Kubernetes does not answer it. */
+export class ReleaseReader {
+  readonly #api: KubernetesApi;
+  readonly #wanted: WantedPods;
+  readonly #templateHash: string;
+
+  /** @param templateHash as the pods of this revision have it in a variable. */
+  constructor(api: KubernetesApi, wanted: WantedPods, templateHash: string) {
+    [this.#api, this.#wanted, this.#templateHash] = [api, wanted, templateHash];
+  }
+
+  /** Null: there is no StatefulSet yet. */
+  async rollout(): Promise<RolloutView | null> {
+    const set = await this.#get<StatefulSet>("StatefulSet", this.#wanted.prefix);
+    if (set === null) return null;
+    return {
+      replicas: set.spec.replicas,
+      readyReplicas: set.status.readyReplicas ?? 0,
+      isManual: set.spec.updateStrategy.type === "OnDelete",
+      pods: await this.#pods(),
+    };
+  }
+
+  /** The spec that the members have been given. Null: none. */
+  async specText(): Promise<string | null> {
+    const secret = await this.#get("Secret", `${this.#wanted.prefix}-wanted`);
+    return secret && textIn(secret, "spec.yaml");
+  }
+
+  async specLook(): Promise<SpecLook> {
+    const { prefix } = this.#wanted;
+    const slice = await this.#get("EndpointSlice", `${prefix}-primary`);
+    const secret = await this.#get("Secret", `${prefix}-wanted`);
+    const noted = secret?.metadata.annotations ?? {};
+    // After a recovery the slice still names the former cluster.
+    const clusterIds = [
+      noted[APPLIED_TO_ANNOTATION] ?? [],
+      (slice && readSlice(slice).stamp?.clusterId) ?? [],
+    ].flat();
+    return {
+      isApplied:
+        secret !== null && clusterIds.some((id) => noted[APPLIED_ANNOTATION] === appliedMarkOf(id, secret)),
+      verdict: secret && verdictIn(secret),
+      pods: await this.#pods(),
+    };
+  }
+
+  #pods(): Promise<readonly PodView[]> {
+    return Promise.all(
+      namesOf(this.#wanted).map(async (name) => {
+        const pod = await this.#get<Pod>("Pod", name);
+        if (pod === null) return { name, uid: null, isUp: false, isOutdated: false };
+        const hash = memberIn(pod)?.env?.find((each) => each.name === "POD_TEMPLATE_HASH")?.value;
+        return {
+          name,
+          uid: pod.metadata.uid,
+          isUp: await isUp(pod),
+          isOutdated: hash !== this.#templateHash,
+        };
+      }),
+    );
+  }
+
+  async #get<Fields = KubernetesObject>(
+    kind: KubernetesObject["kind"],
+    name: string,
+  ): Promise<Fields | null> {
+    const found = await this.#api.get(kind, name);
+    if (found.ok) return found.value as Fields;
+    if (found.error.status === 404) return null;
+    throw new Error(found.error.why);
+  }
+}
+
+function memberIn({ spec }: Pod) {
+  return spec.initContainers?.find(({ name }) => name === "member");
+}
+
+/** A pod that is not ready only for its pooler still votes, and acknowledges commits. */
+async function isUp(pod: Pod): Promise<boolean> {
+  const { podIP: host, conditions = [] } = pod.status;
+  if (pod.metadata.deletionTimestamp !== undefined) return false;
+  if (conditions.some(({ type, status }) => type === "Ready" && status === "True")) return true;
+  const probe = memberIn(pod)?.readinessProbe?.httpGet;
+  if (host === undefined || probe === undefined) return false;
+  const url = new URL(probe.path, `http://${formatHostPort({ host, port: probe.port })}`);
+  url.searchParams.set("pooler", "ignore");
+  const answer = await http({ url: url.href, route: "direct", deadlineMs: PROBE_MS });
+  return answer.ok && answer.value.isOk;
+}

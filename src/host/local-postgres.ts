@@ -1,0 +1,224 @@
+/** The PostgreSQL beside this member: its supervisor, and how to ask it. */
+
+import { accessSync, constants } from "node:fs";
+import type { LocalPostgres } from "../agent/ports.ts";
+import { messageOf } from "../base/message-of.ts";
+import { ok } from "../base/result.ts";
+import type { OwnSettings } from "../cluster/adopt/host.ts";
+import type { HostTool } from "../cluster/backup/backup-tool.ts";
+import type { ServerUsers, UnloggedTables } from "../cluster/failover/price-facts.ts";
+import type { DataOrigin } from "../cluster/members/data-origin.ts";
+import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
+import type { EndedSessions } from "../cluster/roles/calls.ts";
+import type { ServerUsage } from "../cluster/status/host-survey.ts";
+import type { IdAges } from "../cluster/status/obstacles.ts";
+import type { PostgresConfig } from "../config/config.ts";
+import { mayBeSidecar } from "../config/sidecar.ts";
+import { knownAddresses } from "../peer/known-addresses.ts";
+import { isPortRefusing } from "../peer/port-refusal.ts";
+import { askForSign } from "../peer/sign-of-life.ts";
+import { ownSettingsOf } from "../postgres/adopt/own-settings.ts";
+import { usualPlaces } from "../postgres/adopt/released-config.ts";
+import { majorOfData } from "../postgres/data-directory.ts";
+import { readServerUsers, readUnloggedTables } from "../postgres/failover/read-price-facts.ts";
+import { readCodeAuthors } from "../postgres/major-upgrade/code-authors.ts";
+import { hashSettings } from "../postgres/parameters/render-config.ts";
+import { readBackends } from "../postgres/pooler/backends.ts";
+import { idleAmong } from "../postgres/pooler/idle-sessions.ts";
+import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
+import { Probe, type ProbeOptions } from "../postgres/probe.ts";
+import { type ListedBuffers, listBuffers } from "../postgres/replication/list-buffers.ts";
+import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
+import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
+import { Catalog } from "../postgres/roles/catalog.ts";
+import { endSessionsOf } from "../postgres/roles/end-sessions.ts";
+import { LinkRole } from "../postgres/site/link-role.ts";
+import { readIdAges } from "../postgres/status/id-ages.ts";
+import { readOrigin } from "../postgres/status/read-origin.ts";
+import { readUsage } from "../postgres/status/read-usage.ts";
+import { installationOf } from "../postgres/versions.ts";
+import { storePaths } from "../store/marker.ts";
+import { readMemberTls } from "../store/member-files.ts";
+import { keyKeptElsewhere, storeKeyPathOf } from "../store/store-key.ts";
+import { supervisorEnvironment } from "../supervisor/process/spawn.ts";
+import { environmentId, watchdogInUse } from "../supervisor/process/started-with.ts";
+import { connectSupervisor } from "../supervisor/socket/client.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
+import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
+import { placeInFile, ServerPlaces } from "./members/server-place.ts";
+import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
+import { tryPort } from "./try-port.ts";
+
+/** How long sessions may hold up the stop of a removed member's PostgreSQL before it becomes an immediate one. */
+const RETIRE_STOP_MS = 10_000;
+
+/**
+ * How to start a supervisor where none answers. Null in a pod: PostgreSQL's programs are in another container, and what
+ * runs there is waited for; the configuration names its socket.
+ *
+ * @throws {CannotStart} where there is no PostgreSQL.
+ */
+export function supervisorStart(
+  { config, environment, selfCommand }: MemberProcessOptions,
+  postgres: PostgresConfig,
+): SupervisorLinkOptions["start"] {
+  const installation = installationOf(
+    postgres.binDir,
+    environment["PATH"] ?? "",
+    majorOfData(postgres.dataDir),
+  );
+  if (installation.ok) {
+    const { mode, device } = config.watchdog;
+    const watchdog = mode === "off" ? [] : ["--watchdog", mode, "--watchdog-device", device];
+    const command = [...selfCommand, "supervise", ...watchdog];
+    return { command, binDirectory: installation.value.binDirectory };
+  }
+  if (mayBeSidecar(config)) return null;
+  throw new CannotStart(installation.error);
+}
+
+/** @param start null: it is not started where none answers. */
+export function linkSupervisor(
+  { config, environment, release, clock, log }: MemberProcessOptions,
+  postgres: PostgresConfig,
+  start: SupervisorLinkOptions["start"],
+  places?: ServerPlaces,
+): SupervisorLink {
+  return new SupervisorLink({
+    socketPath: config.supervisorSocket,
+    dataDirectory: postgres.dataDir,
+    user: postgres.user,
+    start,
+    wanted: {
+      binDirectory: start?.binDirectory ?? postgres.binDir,
+      namesPrograms: postgres.binDir !== null,
+      watchdog: watchdogInUse(config.watchdog),
+      environment: start && environmentId(supervisorEnvironment(environment)),
+    },
+    onReport: (report) => places?.saw(report),
+    tls: () => readMemberTls(config.dataDir),
+    storeKey: () => keyKeptElsewhere(storeKeyPathOf(storePaths(config.dataDir).database)),
+    environment,
+    release,
+    clock,
+    log,
+  });
+}
+
+/** The PostgreSQL of a member that is no witness. */
+export interface OwnPostgres extends LocalPostgres {
+  readonly supervisor: SupervisorLink;
+  readonly probe: Probe;
+  /** Each has a session of its own. */
+  readonly newCatalog: () => Catalog;
+  readonly breakGlassRoles: BreakGlassRoles;
+  readonly poolerRole: PoolerRole;
+  readonly backends: (pids: readonly number[]) => Promise<readonly Backend[]>;
+  readonly linkRole: LinkRole;
+  readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
+  readonly idAges: () => Promise<IdAges>;
+  readonly listBuffers: () => Promise<ListedBuffers>;
+  readonly releaseHorizon: (slot: string) => Promise<void>;
+  readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
+  readonly serverUsers: (deadlineMs: number) => Promise<ServerUsers>;
+  readonly usage: (deadlineMs: number) => Promise<ServerUsage>;
+  readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
+  readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
+  readonly endSessionsOf: (roles: readonly string[], deadlineMs: number) => Promise<EndedSessions>;
+  readonly backupTool: HostTool | null;
+}
+
+export interface Supervised {
+  readonly supervisor: SupervisorLink;
+  readonly places: ServerPlaces;
+}
+
+export function supervised(options: MemberProcessOptions, postgres: PostgresConfig): Supervised {
+  const places = new ServerPlaces(postgres, mayBeSidecar(options.config));
+  return {
+    places,
+    supervisor: linkSupervisor(options, postgres, supervisorStart(options, postgres), places),
+  };
+}
+
+/** Its probe connects when it is first asked. */
+export function ownPostgres(
+  postgres: PostgresConfig,
+  { supervisor, places }: Supervised,
+  options: Omit<ProbeOptions, "socketDirectory" | "port">,
+): OwnPostgres {
+  const probe = new Probe(places.withSocket(options));
+  const place = places.withSocket({ clock: options.clock, home: () => probe.home });
+  return {
+    supervisor,
+    probe,
+    newCatalog: () => new Catalog(place),
+    breakGlassRoles: new BreakGlassRoles(place),
+    poolerRole: new PoolerRole(place),
+    backends: (pids) => readBackends(place, probe.home, pids),
+    linkRole: new LinkRole(place),
+    idleAmong: (pids) => idleAmong(place, probe.home, pids),
+    idAges: () => readIdAges(place, probe.home),
+    listBuffers: () => listBuffers(place, probe.home),
+    releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
+    unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
+    serverUsers: (deadlineMs) => readServerUsers(place, probe.home, deadlineMs),
+    usage: (deadlineMs) => readUsage(place, probe.home, deadlineMs),
+    origin: (deadlineMs) => readOrigin(place, probe.home, deadlineMs),
+    codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
+    endSessionsOf: (roles, deadlineMs) => endSessionsOf(place, probe.home, roles, deadlineMs),
+    settings: places.next,
+    hashSettings,
+    askForSign,
+    isRefusing: isPortRefusing,
+    knownAddresses,
+    backupTool: postgres.backupTool,
+  };
+}
+
+/** What guacamole would set on this host. */
+export function ownSettingsHere(postgres: PostgresConfig): OwnSettings {
+  const paths = statePaths(postgres.dataDir);
+  const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
+  const own = ownSettingsOf(placeInFile(postgres), places);
+  return {
+    ...own,
+    whyNoPort: tryPort(postgres.listen)?.code ?? null,
+    canMakeSocket: mayWrite(postgres.socketDir),
+  };
+}
+
+function mayWrite(directory: string): boolean {
+  try {
+    accessSync(directory, constants.W_OK | constants.X_OK);
+    return true;
+  } catch {
+    // Missing or closed: the remedy is the same.
+    return false;
+  }
+}
+
+/** Of a member that was removed: nobody shall read from a server that follows no more. Its data is left as it is. */
+export async function stopForGood(
+  { config, clock, log }: MemberProcessOptions,
+  link: SupervisorLink | null,
+): Promise<void> {
+  // A link installs the member's certificates, which may be erased.
+  const connected =
+    link === null ? await connectSupervisor({ socketPath: config.supervisorSocket, clock }) : ok(link);
+  // Without a supervisor there is no PostgreSQL of ours either.
+  if (!connected.ok) return log.info("member.retired", { postgres: connected.error });
+  const supervisor = connected.value;
+  try {
+    await supervisor.request({ kind: "end-pooler" });
+    const answer = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS });
+    log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
+    // No command could close a temporary copy here any more.
+    const closed = await supervisor.request({ kind: "close-look-back" });
+    if (!closed.ok && closed.code !== "unsupported")
+      log.warn("copy.not-removed", { problem: closed.message });
+  } catch (error) {
+    log.info("member.retired", { postgres: messageOf(error) });
+  }
+  supervisor.close();
+}

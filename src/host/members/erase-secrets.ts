@@ -1,0 +1,78 @@
+/**
+ * A member that a living one has just told of its removal erases the cluster's secrets. That one has a newer state, so this is not the
+ * last copy. A later start erases nothing: by then the cluster may be gone.
+ */
+import { closeSync, fsyncSync, lstatSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
+import { selfSigned } from "../../peer/certificates.ts";
+import { type Farewell, sayErased } from "../../peer/say-erased.ts";
+import { storePaths } from "../../store/marker.ts";
+import { readMemberTls } from "../../store/member-files.ts";
+import { storeKeyPathOf } from "../../store/store-key.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import { connectSupervisor } from "../../supervisor/socket/client.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+
+/** Never rejects. PostgreSQL's data stays. @param farewell null: nobody can be told. @returns whether all are erased. */
+export async function eraseSecrets(
+  options: MemberProcessOptions,
+  farewell: Omit<Farewell, "credentials"> | null,
+  fromFiles: readonly string[] = [],
+): Promise<boolean> {
+  const { config, log } = options;
+  try {
+    const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(config.dataDir);
+    // First, since the CA's key matters most, and a supervisor may hang.
+    eraseOwnFiles(config.dataDir);
+    if (config.postgres !== null) await eraseSupervisorsFiles(options, ca, fromFiles);
+    log.info("member.erased", {});
+    if (farewell !== null) await sayErased({ ...farewell, credentials: { cert, key, ca } });
+    return true;
+  } catch (error) {
+    log.warn("member.not-erased", { why: messageOf(error) });
+    return false;
+  }
+}
+
+/** The note of the removal and the marker stay, so that each start says why it takes no part. */
+function eraseOwnFiles(dataDir: string): void {
+  const { database } = storePaths(dataDir);
+  const key = storeKeyPathOf(database);
+  const stat = lstatSync(key, { throwIfNoEntry: false });
+  // The secrets in the database are encrypted with it. A key that is kept elsewhere, or has a second name, is somebody else's.
+  if (stat?.isFile() === true && stat.nlink === 1) overwrite(key, stat.size);
+  if (stat?.isFile() === true) rmSync(key);
+  const ofDatabase = readdirSync(dataDir).filter((name) => name.startsWith(basename(database)));
+  for (const name of [...ofDatabase, "snapshots", "from-backup.state", "tls/member.key"])
+    rmSync(join(dataDir, name), { recursive: true, force: true });
+  const directory = openSync(dataDir, "r");
+  fsyncSync(directory);
+  closeSync(directory);
+}
+
+function overwrite(path: string, bytes: number): void {
+  writeFileSync(path, Buffer.alloc(bytes), { flag: "r+", flush: true });
+}
+
+/** PostgreSQL gets a certificate that nobody trusts, so that `guacamole release` still leaves a server that starts. */
+async function eraseSupervisorsFiles(
+  { config, clock }: MemberProcessOptions,
+  caPem: string,
+  fromFiles: readonly string[],
+): Promise<void> {
+  const connected = await connectSupervisor({ socketPath: config.supervisorSocket, clock });
+  if (!connected.ok) throw new Error(connected.error);
+  try {
+    const tls = {
+      ...(await selfSigned(config.name, ["localhost"], clock.wallMs())),
+      caPem,
+      revocationsPem: null,
+    };
+    const own = { shown: null, clients: null, memberPassword: "erased" };
+    await ask(connected.value, { kind: "install-certificates", ...tls, own });
+    await ask(connected.value, { kind: "erase-secrets", fromFiles });
+  } finally {
+    connected.value.close();
+  }
+}

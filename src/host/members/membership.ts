@@ -1,0 +1,262 @@
+/** How a member forms or joins a cluster, and how it admits others. */
+import { formatToken, hashSecret, parseJoinToken } from "../../api/http/credential.ts";
+import type {
+  Admission,
+  AdmitRequest,
+  Formed,
+  FormRequest,
+  Joined,
+  JoinRequest,
+  Refusal,
+} from "../../api/http/ports.ts";
+import { refusalText } from "../../api/http/refusal-sentences.ts";
+import { requestAdmission } from "../../api/members/request-admission.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { apply } from "../../cluster/apply.ts";
+import type { Command } from "../../cluster/command.ts";
+import { encodeCommand } from "../../cluster/command-codec.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
+import { commonNameOf } from "../../cluster/identity/common-name.ts";
+import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
+import type { Member, MemberAddresses } from "../../cluster/member.ts";
+import { NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
+import type { Endpoint, MemberConfig } from "../../config/config.ts";
+import { createAuthority, createKeyAndRequest, signMember } from "../../peer/certificates.ts";
+import { bootstrapEntries } from "../../raft/node.ts";
+import { formStore, joinStore, loadIdentity } from "../../store/identity.ts";
+import { storePaths } from "../../store/marker.ts";
+import { type MemberTls, writeMemberTls } from "../../store/member-files.ts";
+import { newId, newSecret } from "../../system/system-random.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import type { ServerPlaces } from "./server-place.ts";
+
+const ADMIT_DEADLINE_MS = 10_000;
+
+/** What the control plane starts with, and the answer to the caller. */
+export interface Membership<Told> {
+  readonly memberId: MemberId;
+  /** Entries before this index are only replayed. */
+  readonly readyFromIndex: LogIndex;
+  /** How often the group was recovered from one survivor. */
+  readonly recoveryEpoch: number;
+  readonly told: Told;
+  /** Writes it to this host's disk. It can be called again after it has thrown. */
+  store(): void;
+}
+
+/** Creates a cluster with only this member. */
+export async function formCluster(
+  { config, clock, log }: MemberProcessOptions,
+  { clusterName, requiresTls, asked }: FormRequest,
+): Promise<Result<Membership<Formed>, Refusal>> {
+  const clusterId = newId() as ClusterId;
+  const memberId = newId() as MemberId;
+  const authority = await createAuthority(clusterId, clock.wallMs());
+  const key = await createKeyAndRequest(commonNameOf(memberId));
+  const subject = { memberId, name: config.name, hosts: hostsOf(config) };
+  const signed = await signMember(authority, key.csrPem, subject, clock.wallMs());
+  if (!signed.ok) return err(refusal(409, "certificate", signed.error));
+  const caPem = authority.certificatePem;
+  const tls = { caPem, certificatePem: signed.value, privateKeyPem: key.privateKeyPem };
+  const token = { id: newId().slice(0, 8), secret: newSecret() };
+  const command: Command = {
+    id: newId(),
+    atMs: clock.wallMs(),
+    by: "local",
+    change: {
+      kind: "form",
+      clusterId,
+      name: clusterName,
+      spec: NEW_CLUSTER_SPEC,
+      authority,
+      member: asMember(config, memberId),
+      token: {
+        id: token.id,
+        secretHash: hashSecret(token.secret),
+        scope: "admin",
+        createdAtMs: clock.wallMs(),
+      },
+      featureLevel: FEATURE_LEVEL,
+      ...(requiresTls ? { requiresTls } : {}),
+    },
+    asked: { ...asked, member: memberId },
+  };
+  const entries = bootstrapEntries(memberId, encodeCommand(command));
+  const store = () =>
+    storeOnce(config, memberId, tls, (databasePath) => {
+      formStore({ databasePath, clusterId, memberId, entries, rules: { apply } });
+      log.info("member.formed", { clusterId, memberId, clusterName });
+    });
+  const told = { clusterId, memberId, token: formatToken(token), caPem };
+  return ok({ memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 0, told, store });
+}
+
+/** Asks a member of the cluster to admit this one. */
+export async function joinCluster(
+  { config, log }: MemberProcessOptions,
+  request: JoinRequest,
+): Promise<Result<Membership<Joined>, Refusal>> {
+  const token = parseJoinToken(request.token);
+  if (!token.ok) return err(refusal(422, "invalid-request", token.error));
+  const { csrPem, privateKeyPem } = await createKeyAndRequest(config.name);
+  const { apiAddress, peerAddress, postgresAddress, kind, tags } = asMember(config, newId() as MemberId);
+  const admitted = await requestAdmission({
+    address: request.address,
+    token: token.value,
+    expectedName: request.expectedName,
+    joiner: {
+      csrPem,
+      name: config.name,
+      hosts: [...hostsOf(config)],
+      addresses: { api: apiAddress, peer: peerAddress, postgres: postgresAddress },
+      kind,
+      tags,
+    },
+  });
+  if (!admitted.ok) return admitted;
+  const { clusterName, caPem, certificatePem, trustedPem = caPem, recoveryEpoch = 0 } = admitted.value;
+  const clusterId = admitted.value.clusterId as ClusterId;
+  const memberId = admitted.value.memberId as MemberId;
+  const promotableFrom = admitted.value.promotableFrom as LogIndex;
+  const peers = admitted.value.peers.map((peer) => ({ id: peer.id as MemberId, address: peer.address }));
+  const store = () =>
+    storeOnce(config, memberId, { caPem: trustedPem, certificatePem, privateKeyPem }, (databasePath) => {
+      joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
+      log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
+    });
+  const told = { clusterId, clusterName, memberId };
+  return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told, store });
+}
+
+/** Does nothing if it has succeeded before. */
+export function storeOnce(
+  { dataDir }: MemberConfig,
+  memberId: MemberId,
+  tls: Omit<MemberTls, "revocationsPem">,
+  beginStore: (databasePath: string) => void,
+): void {
+  const { database } = storePaths(dataDir);
+  const stored = loadIdentity(database);
+  if (stored?.memberId === memberId) return;
+  // Another member's keys stay, and its store refuses. The revocations come with the cluster state, before PostgreSQL gets any
+  // certificate.
+  if (stored === null) writeMemberTls(dataDir, { ...tls, revocationsPem: null });
+  beginStore(database);
+}
+
+/** Any member can admit another, because the CA's key and the join tokens are in the cluster state. */
+export async function admitMember(
+  consensus: Consensus,
+  clock: Clock,
+  recoveryEpoch: number,
+  request: AdmitRequest,
+): Promise<Result<Admission, Refusal>> {
+  const memberId = newId() as MemberId;
+  const { authority, clusterId, name: clusterName } = consensus.state;
+  const subject = { memberId, name: request.name, hosts: request.hosts, clusterId };
+  const signed = await signMember(authority, request.csrPem, subject, clock.wallMs());
+  if (!signed.ok) return err(refusal(422, "invalid-request", signed.error));
+  const member: Member = {
+    id: memberId,
+    name: request.name,
+    kind: request.kind,
+    apiAddress: request.addresses.api,
+    peerAddress: request.addresses.peer,
+    postgresAddress: request.addresses.postgres,
+    tags: request.tags,
+    data: "none",
+  };
+  const command: Command = {
+    id: newId(),
+    atMs: clock.wallMs(),
+    by: `join-token ${request.tokenId}`,
+    change: { kind: "add-member", member, joinTokenId: request.tokenId },
+    asked: request.asked,
+  };
+  const proposed = await consensus.propose(command, ADMIT_DEADLINE_MS);
+  if (proposed.kind === "unknown") return err(refusal(504, "unknown-outcome", proposed.reason));
+  if (proposed.kind === "not-proposed") return err(refusal(503, "no-leader", proposed.reason));
+  if (proposed.kind === "overloaded") return err(refusal(503, "overloaded", proposed.reason));
+  if (!proposed.outcome.ok) {
+    const { message, hint } = refusalText(proposed.outcome);
+    return err(refusal(409, proposed.outcome.code, message, hint));
+  }
+  return ok({
+    clusterId,
+    clusterName,
+    memberId,
+    caPem: authority.certificatePem,
+    // The CAs at the time of the admission. While the CA is being replaced, members have certificates of both.
+    trustedPem: trustedAuthorities(consensus.state)
+      .map(({ certificatePem }) => certificatePem)
+      .join(""),
+    certificatePem: signed.value,
+    peers: consensus.state.members
+      .filter(({ id }) => id !== memberId)
+      .map(({ id, name, peerAddress }) => ({ id, name, address: peerAddress })),
+    promotableFrom: consensus.appliedIndex,
+    recoveryEpoch,
+  });
+}
+
+/** The addresses in this host's file. */
+function addressesOf({ api, peer, postgres }: MemberConfig): MemberAddresses {
+  return {
+    apiAddress: api.advertise,
+    peerAddress: peer.advertise,
+    // A witness has no PostgreSQL, so this address is never used.
+    postgresAddress: postgres?.advertise ?? api.advertise,
+  };
+}
+
+/** The addresses that the cluster is to have. A guessed host must not replace the one by which the others find the member. */
+export function namedAddressesOf(
+  { api, peer, postgres }: MemberConfig,
+  known: MemberAddresses,
+  places?: ServerPlaces,
+): MemberAddresses {
+  const named = ({ advertise, listen, isGuessed }: Endpoint, old: string) =>
+    isGuessed ? old.replace(/\d+$/, `${listen.port}`) : advertise;
+  const postgresAddress = named(postgres ?? api, known.postgresAddress);
+  return {
+    apiAddress: named(api, known.apiAddress),
+    peerAddress: named(peer, known.peerAddress),
+    postgresAddress: places?.address(known.postgresAddress, postgresAddress) ?? postgresAddress,
+  };
+}
+
+/** This host, as its file describes it. */
+export function asMember(config: MemberConfig, id: MemberId): Member {
+  return {
+    id,
+    name: config.name,
+    kind: config.postgres === null ? "witness" : "data",
+    ...addressesOf(config),
+    tags: config.tags,
+    data: "none",
+  };
+}
+
+/** All names and addresses of this member, for its certificate. */
+export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[] {
+  const addresses = [api.advertise, peer.advertise, ...(postgres === null ? [] : [postgres.advertise])];
+  return [
+    ...new Set([
+      ...addresses.map((address) => address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1")),
+      ...(postgres?.certificateNames ?? []),
+    ]),
+  ];
+}
+
+/** The API's answer to a request that was not carried out. */
+export function refusal(
+  status: Refusal["status"],
+  code: Refusal["code"],
+  message: string,
+  hint: string | null = null,
+): Refusal {
+  return { status, code, message, hint };
+}

@@ -1,0 +1,15 @@
+import type { HostPort } from "../../config/host-port.ts";
+import { tryPort } from "../try-port.ts";
+
+/**
+ * Whether the peer port is free, checked before anything is written that makes this host a member.
+ *
+ * @returns why it is not, for people, or null.
+ */
+export function peerPortProblem({ host, port }: HostPort): string | null {
+  const refused = tryPort({ host, port });
+  if (refused === null) return null;
+  if (refused.code === "EADDRINUSE")
+    return `Port ${port} on ${host}, for the connections between members, is in use.`;
+  return `This member cannot listen for the others on ${host}, port ${port}: ${refused.why}.`;
+}

@@ -1,0 +1,136 @@
+/** Reads what the spec file says of a cluster: `[cluster] spec-file`, or the value `spec` of the Helm chart. */
+
+import { dirname } from "node:path";
+import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
+import { textIn } from "../../agent/kubernetes/wanted-secret.ts";
+import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
+import { SPEC_FORM } from "../../api/spec/spec-form.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import { isRecord, mapValues } from "../../base/records.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { PlanPart, SitePlan } from "../../bootstrap/founder-options.ts";
+import { CliError, EXIT } from "../../cli/client/exit-code.ts";
+import { readTextFile } from "../../cli/client/read-text.ts";
+import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";
+import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
+import type { MemberConfig } from "../../config/config.ts";
+import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
+
+const CHART_SPEC = "the chart's spec";
+/** Where the chart mounts the Secret of its value `specSecret`. */
+export const CHART_SECRETS = "/etc/guacamole/secrets";
+
+/** A large file takes seconds to parse, and a member needs it again and again. So the last one is kept, or else its refusal. */
+let parsed: { readonly text: string; readonly name: string; readonly file: Promise<SpecFile> } | null = null;
+
+/** Null: this host has no spec file. The error has the line and the way out, and no full stop. */
+export async function readPlan(
+  { founding, kubernetes }: Pick<MemberConfig, "founding" | "kubernetes">,
+  cluster: string,
+  part: PlanPart = "all",
+): Promise<Result<SitePlan | null, string>> {
+  if (founding === null) return ok(null);
+  const { specFile: path, secret } = founding;
+  if (path !== undefined) {
+    const text = readTextFile(path, SPEC_BYTES_MAX);
+    if (!text.ok)
+      return err(`${text.error}. [cluster] spec-file must name a file that guacamole's user can read`);
+    return orWhy(async () => planOf(await fileOf(text.value, path, dirname(path), part), cluster, secret));
+  }
+  if (kubernetes?.wantedSecret == null) return ok(null);
+  const found = await kubernetesApi(kubernetes).get("Secret", kubernetes.wantedSecret);
+  if (!found.ok) return err(`${CHART_SPEC} cannot be read: ${found.error.why}`);
+  return planInSecret(found.value, cluster, secret, part);
+}
+
+/** As `readPlan`, of the chart's Secret. */
+export async function planInSecret(
+  wanted: KubernetesObject,
+  cluster: string,
+  secret: string,
+  part: PlanPart = "all",
+): Promise<Result<SitePlan | null, string>> {
+  const text = textIn(wanted, "spec.yaml");
+  return text === null
+    ? ok(null)
+    : orWhy(async () => planOf(await fileOf(text, CHART_SPEC, CHART_SECRETS, part), cluster, secret));
+}
+
+/** The chart's spec for a cluster that has data. */
+export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
+  return orWhy(async () => specOfSite(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), SPEC_FORM, cluster));
+}
+
+/** What is wrong with the form of the chart's spec. The files that it names are not read. Null: nothing. */
+export async function whyMalformed(text: string, cluster: string): Promise<string | null> {
+  const read = await orWhy(async () =>
+    requireSites(parseSpecFile(text, CHART_SPEC), SPEC_FORM, cluster, true),
+  );
+  return read.ok ? null : read.error;
+}
+
+/** @throws {CliError} */
+async function fileOf(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
+  if (parsed?.text !== text || parsed.name !== name)
+    parsed = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
+  const file = await parsed.file;
+  return part === "all" ? file : { ...file, content: onlyLinks(file.content) };
+}
+
+function onlyLinks(block: unknown): SpecSections {
+  const { follow, sites } = isRecord(block) ? block : {};
+  return {
+    ...(follow !== undefined && { follow }),
+    ...(isRecord(sites) && { sites: mapValues(sites, onlyLinks) }),
+  };
+}
+
+async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {
+  try {
+    return ok(await read());
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    const sentences = [error.message, ...error.others, ...(error.hint === null ? [] : [error.hint])];
+    return err(sentences.map((each) => each.replace(/\.$/, "")).join(". "));
+  }
+}
+
+/** @throws {CliError} */
+async function planOf(file: SpecFile, cluster: string, clusterSecret: string): Promise<SitePlan> {
+  const spec = specOfSite(file, SPEC_FORM, cluster, true);
+  const lineOf = (...paths: readonly (readonly string[])[]) =>
+    `${file.name}: line ${paths.map(file.find).toSorted((a, b) => a.lacking - b.lacking)[0]?.line}`;
+  const placeOf = (part: string, site = cluster) => lineOf(["sites", site, part], [part]);
+  const sharing = ({ site, readSecret }: SiteSpec["followers"][number], follower: string) => {
+    const secret = readSecret();
+    if (secret !== clusterSecret) return { site, secret };
+    throw new CliError(
+      EXIT.refused,
+      `${placeOf("follow", follower)}: the link's secret is also [cluster] secret, so the other site could add members here`,
+      "Make another one with 'openssl rand -hex 32'.",
+    );
+  };
+  const { sections, hasPasswords, initialize, follow } = spec;
+  // A linked site copies these, and the rules may name members that only the other one has.
+  const { access: _access, declared: _declared, ...unmirrored } = sections;
+  const asked = {
+    sections: follow?.kind === "site" ? unmirrored : sections,
+    hasPasswords,
+    initialize,
+    follow:
+      follow?.kind === "site"
+        ? { ...sharing(follow, cluster), hosts: follow.hosts }
+        : follow && { source: await follow.readSource() },
+    followers: spec.followers.map((each) => sharing(each, each.site)),
+  };
+  return {
+    ...asked,
+    mark: hashJson(asked),
+    fromFiles: spec.fromFiles,
+    files: spec.files,
+    explain(part, { why, errors = [] }) {
+      if (part === "sections") return `${spec.placeOf({ detail: why, errors })}: ${why}`;
+      return part === "initialize" && Object.keys(initialize).length === 0 ? why : `${placeOf(part)}: ${why}`;
+    },
+  };
+}

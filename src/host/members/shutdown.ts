@@ -1,0 +1,140 @@
+/** `guacamole shutdown`: has the supervisor carry out the orderly end, and follows it. */
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { HostToEnd, ShutdownOutcome, ShutdownRequest } from "../../cli/client/ports.ts";
+import { loadMemberConfig } from "../../config/config-file.ts";
+import { hasShutDown } from "../../postgres/control-data.ts";
+import { PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
+import { findServer } from "../../supervisor/postmaster.ts";
+import { processState } from "../../supervisor/process/process-table.ts";
+import { connectSupervisor } from "../../supervisor/socket/client.ts";
+import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import { directoryId, postgresIn, signalOwn } from "../../system/own-processes.ts";
+import { systemClock as clock } from "../../system/system-clock.ts";
+import { shutdownSignal } from "../this-process.ts";
+
+const POLL_MS = 250;
+/** A member has started the next supervisor by then. */
+const ABSENT_MS = 3_000;
+const MUTE_MS = 15_000;
+const GONE_MS = 10_000;
+const WAY_BACK = "Nothing starts here until the next boot, or until 'guacamole shutdown --cancel'.";
+
+interface Places {
+  readonly socketPath: string;
+  /** Null: not known. */
+  readonly dataDirectory: string | null;
+}
+
+/** Null: a witness. */
+function placesOf({ configPath, supervisorSocket }: HostToEnd): Result<Places | null, string> {
+  if (supervisorSocket !== null) return ok({ socketPath: supervisorSocket, dataDirectory: null });
+  const config = loadMemberConfig(configPath, process.env);
+  if (!config.ok)
+    return err(
+      `The configuration is not valid: ${config.error.join("; ")}. With --supervisor-socket, no configuration is needed.`,
+    );
+  const { postgres, supervisorSocket: socketPath } = config.value;
+  return ok(postgres === null ? null : { socketPath, dataDirectory: postgres.dataDir });
+}
+
+/** On a connection of its own, so that it also reaches a supervisor that was started since. */
+async function askOnce<Kind extends "end-host" | "cancel-end">(
+  socketPath: string,
+  request: SupervisorRequest & { readonly kind: Kind },
+): Promise<Result<SupervisorResponse<Kind>, { readonly why: string; readonly isAbsent: boolean }>> {
+  const supervisor = await connectSupervisor({ socketPath, clock });
+  if (!supervisor.ok) return err({ why: supervisor.error, isAbsent: true });
+  return supervisor.value
+    .request<Kind>(request)
+    .then(ok, (error: unknown) => err({ why: messageOf(error), isAbsent: false }))
+    .finally(() => supervisor.value.close());
+}
+
+/** @returns whether there was an end to cancel. */
+export async function cancelShutdown(host: HostToEnd): Promise<Result<boolean, string>> {
+  const places = placesOf(host);
+  if (!places.ok || places.value === null) return places.ok ? ok(false) : places;
+  const answer = await askOnce(places.value.socketPath, { kind: "cancel-end" });
+  if (!answer.ok) return err(answer.error.why);
+  if (answer.value.ok) return ok(answer.value.wasEnding);
+  return answer.value.code === "unsupported" ? ok(false) : err(answer.value.message);
+}
+
+/** Resolves when PostgreSQL has stopped, however long its checkpoint advances: the caller's own limit ends this process. */
+export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOutcome> {
+  const places = placesOf(request);
+  if (!places.ok) return { kind: "usage", text: places.error };
+  if (places.value === null)
+    return { kind: "done", text: "A witness has no PostgreSQL. Nothing was changed." };
+  const { socketPath, dataDirectory } = places.value;
+  const { drainMs, isFinal, tell } = request;
+  const untilMs = clock.nowMs() + request.withinMs;
+  let [answeredAtMs, told] = [clock.nowMs(), 0];
+  /** The supervisor that has begun it. Another one is told again, and this one not: somebody may have cancelled. */
+  let begunBy: number | undefined;
+  let mustBegin = true;
+  for (; !shutdownSignal.aborted; await clock.sleep(POLL_MS)) {
+    const withinMs = Math.max(1_000, Math.round(untilMs - clock.nowMs()));
+    const begin = {
+      withinMs,
+      ...(drainMs === undefined ? {} : { drainMs }),
+      ...(isFinal ? { isFinal } : {}),
+    };
+    const question: SupervisorRequest<"end-host"> = { kind: "end-host", ...(mustBegin ? { begin } : {}) };
+    const answer = await askOnce(socketPath, question);
+    if (answer.ok && answer.value.ok) {
+      const { ending, look } = answer.value;
+      if (mustBegin) [begunBy, told] = [look.supervisor?.pid, 0];
+      mustBegin = ending === null;
+      answeredAtMs = clock.nowMs();
+      if (ending === null && look.supervisor?.pid === begunBy)
+        return { kind: "failed", text: "The shutdown was cancelled." };
+      if (ending === null) continue;
+      for (const note of ending.notes.slice(told)) tell(note);
+      told = ending.notes.length;
+      if (ending.step !== "stopped") continue;
+      if (isFinal) await untilGone(look.supervisor?.pid);
+      const rest = isFinal ? "" : ` ${WAY_BACK}`;
+      return ending.problem === undefined
+        ? { kind: "done", text: `PostgreSQL is stopped.${rest}` }
+        : { kind: "failed", text: `PostgreSQL did not shut down cleanly: ${ending.problem}.${rest}` };
+    }
+    if (answer.ok && !answer.value.ok && answer.value.code === "unsupported") return { kind: "older" };
+    const isAbsent = !answer.ok && answer.error.isAbsent;
+    if (clock.nowMs() - answeredAtMs < (isAbsent ? ABSENT_MS : MUTE_MS)) continue;
+    const why = answer.ok ? (answer.value.ok ? "" : answer.value.message) : answer.error.why;
+    if (dataDirectory !== null) {
+      tell(`Continuing without the supervisor: ${why}.`);
+      return stopAlone(dataDirectory);
+    }
+    if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
+  }
+  return { kind: "unknown", text: "The shutdown continues. 'guacamole shutdown --cancel' cancels it." };
+}
+
+/** The supervisor has files open beside the data, and systemd unmounts when this command has ended. A member that hangs keeps it. */
+async function untilGone(pid: number | undefined): Promise<void> {
+  const untilMs = clock.nowMs() + GONE_MS;
+  while (pid !== undefined && processState(pid) !== null && clock.nowMs() < untilMs)
+    await clock.sleep(POLL_MS);
+}
+
+/** PostgreSQL and PgBouncer outlive their supervisor. */
+async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
+  const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
+  const pooler = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
+  pooler.adopt();
+  await pooler.stop();
+  const [server, place] = [findServer(dataDirectory), directoryId(dataDirectory)];
+  const own = () => (server === null || place === null ? null : postgresIn(place, server.pid));
+  const postmaster = own();
+  if (postmaster === null)
+    return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
+  signalOwn(postmaster, "SIGINT");
+  while (own() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
+  return hasShutDown(dataDirectory)
+    ? { kind: "done", text: "PostgreSQL is stopped. It starts again with guacamole's supervisor." }
+    : { kind: "failed", text: "PostgreSQL did not shut down cleanly." };
+}

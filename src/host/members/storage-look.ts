@@ -1,0 +1,64 @@
+/** Looks into the storage for backups, while this host belongs to no cluster. */
+import { messageOf } from "../../base/message-of.ts";
+import type { StoragePlaces } from "../../bootstrap/former-cluster.ts";
+import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
+import type { PostgresConfig } from "../../config/config.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { findFormerData } from "../../supervisor/backup/former-data.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import { connectSupervisor } from "../../supervisor/socket/client.ts";
+import { supervisorStart } from "../local-postgres.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+
+/** Each look may be a request to an object store. */
+const AGAIN_MS = 5_000;
+
+/** The storage may hang, so nobody waits for a look, and only one runs. */
+export class StorageLook {
+  readonly #options: MemberProcessOptions;
+  #last: {
+    readonly key: string;
+    readonly findings: readonly StorageFinding[];
+    readonly atMs: number;
+  } | null = null;
+  #isLooking = false;
+
+  constructor(options: MemberProcessOptions) {
+    this.#options = options;
+  }
+
+  /** Of the last look into these places. Null: none has ended yet. */
+  findingsIn(places: StoragePlaces): readonly StorageFinding[] | null {
+    const { config, clock } = this.#options;
+    if (config.postgres === null || places.directories.length + places.stanzas.length === 0) return [];
+    const key = JSON.stringify(places);
+    const last = this.#last?.key === key ? this.#last : null;
+    if (!this.#isLooking && (last === null || clock.nowMs() - last.atMs >= AGAIN_MS)) {
+      this.#isLooking = true;
+      const { isGuess, ...asked } = places;
+      void this.#look(config.postgres, asked)
+        .then((findings) => findings.filter((each) => isGuess !== true || "has" in each))
+        .catch((error: unknown) => [{ place: "the storage", problem: messageOf(error) }])
+        .then((findings) => {
+          [this.#last, this.#isLooking] = [{ key, findings, atMs: clock.nowMs() }, false];
+        });
+    }
+    return last?.findings ?? null;
+  }
+
+  async #look(postgres: PostgresConfig, places: StoragePlaces): Promise<readonly StorageFinding[]> {
+    const { config, clock } = this.#options;
+    // A server that is to be taken over has its backups there. No data is made while a host has some.
+    if (majorOfData(postgres.dataDir) !== null) return [];
+    // None is started for this: it would outlive the member, with the state of a disk that may be mounted later.
+    if (supervisorStart(this.#options, postgres) !== null) return findFormerData(places, postgres.dataDir);
+    // In a pod, only the supervisor's container has the storage and the tool.
+    const supervisor = await connectSupervisor({ socketPath: config.supervisorSocket, clock });
+    if (!supervisor.ok) throw new Error(supervisor.error);
+    try {
+      return (await ask(supervisor.value, { kind: "find-former-data", ...places })).findings;
+    } finally {
+      supervisor.value.close();
+    }
+  }
+}

@@ -1,0 +1,40 @@
+/** Runs the hook `on-event` for a notification. */
+
+import { type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
+import type { EventHookConfig } from "../../config/notify-config.ts";
+import { runAsUser } from "../../system/system-user.ts";
+
+const TOLD_CHARACTERS = 300;
+
+/** Whom a member that is root runs the hook as. A witness has no user of PostgreSQL. */
+export function hookUserOf(postgres: { readonly user: string } | null): string {
+  return postgres?.user ?? "nobody";
+}
+
+/** Texts are in its environment, which the process list does not show. */
+export function eventHook({ program, timeoutMs }: EventHookConfig, user: string, member: string): Receiver {
+  return {
+    id: receiverId("on-event", program),
+    kind: "on-event",
+    async send(notification, stop) {
+      const { id, name, severity, cluster, text } = notification;
+      const command = [program, "on_event", severity, cluster, name];
+      const environment = {
+        GUACAMOLE_HOOK: "on_event",
+        GUACAMOLE_MEMBER: member,
+        GUACAMOLE_EVENT_ID: id,
+        GUACAMOLE_EVENT_TEXT: text,
+        GUACAMOLE_EVENT_JSON: JSON.stringify(notification),
+      };
+      const ran = await runAsUser(user, { command, environment, signal: stop, deadlineMs: timeoutMs });
+      const said = ran.ok ? ran.value || "exit code 0" : ran.error;
+      return {
+        isOk: ran.ok,
+        detail: said
+          .replace(/\p{Cc}+/gu, " ")
+          .slice(0, TOLD_CHARACTERS)
+          .toWellFormed(),
+      };
+    },
+  };
+}

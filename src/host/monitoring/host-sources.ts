@@ -1,0 +1,180 @@
+/** The files of a support bundle that come from the host, and need no running member. */
+
+import { existsSync } from "node:fs";
+import { availableParallelism, freemem, hostname, loadavg, release, totalmem, uptime } from "node:os";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { ok, type Result } from "../../base/result.ts";
+import { RELEASE } from "../../base/version.ts";
+import { readTextFile } from "../../cli/client/read-text.ts";
+import { poolerMessages } from "../../cluster/monitoring/pooler-messages.ts";
+import { serverMessages } from "../../cluster/monitoring/server-messages.ts";
+import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
+import type { Environment, MemberConfig, PostgresConfig } from "../../config/config.ts";
+import { loadMemberConfig, USUAL_CONFIG } from "../../config/config-file.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "../../postgres/log-ends.ts";
+import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
+import { installationOf } from "../../postgres/versions.ts";
+import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
+import { runProgram } from "../../system/program.ts";
+import { shownConfig } from "./shown-config.ts";
+import { type Content, type Source, supportFile } from "./support-file.ts";
+
+/** More than a file may have, because statements are left out of it. */
+const POSTGRES_LOG_BYTES = 8 * FILE_BYTES_MAX;
+const JOURNAL_LINES = 4_000;
+export const WITNESS: Content = { none: "a witness has no PostgreSQL" };
+
+export interface Host {
+  /** Null: the usual one, which need not exist. */
+  readonly configPath: string | null;
+  /** Null: it is not valid. */
+  readonly config: MemberConfig | null;
+  readonly environment: Environment;
+  readonly clock: Clock;
+}
+
+/** The sources by the names of their files, and the secrets of the host's file. */
+export function hostSources({ configPath, config, environment, clock }: Host) {
+  const fileText = readHostFile(configPath);
+  const shown = shownConfig(fileText.ok ? fileText.value : "", environment);
+  const ofPostgres =
+    (read: (postgres: PostgresConfig, signal: AbortSignal) => Promise<Content>): Source =>
+    async (signal) => {
+      if (config === null)
+        throw new Error("the host's guacamole.toml is not valid: 'guacamole doctor' says why");
+      return config.postgres === null ? WITNESS : read(config.postgres, signal);
+    };
+  const ofPooler = (read: (paths: StatePaths) => Promise<Content>): Source =>
+    ofPostgres(async ({ dataDir }) =>
+      config?.pooler == null ? { none: "this host has no pooler" } : read(statePaths(dataDir)),
+    );
+  const sources = {
+    "host.json": async () => ({ document: describeHost(clock) }),
+    "guacamole.toml": async () => {
+      if (!fileText.ok) throw new Error(fileText.error);
+      return { text: shown.text };
+    },
+    "journal.log": readJournal,
+    "supervisor.log": ofPostgres(async ({ dataDir }) => {
+      const { text, isCut } = await readRotated(statePaths(dataDir).supervisorLogFile, FILE_BYTES_MAX);
+      return { log: text, note: noteOf(isCut) };
+    }),
+    "postgresql-control.txt": ofPostgres((postgres, signal) => readControl(postgres, environment, signal)),
+    "postgresql.log": ofPostgres(async ({ dataDir }) => {
+      const { text, isCut } = await readRotated(statePaths(dataDir).postgresLogFile, POSTGRES_LOG_BYTES);
+      return { text: serverMessages(text, "stderr"), note: noteOf(isCut) };
+    }),
+    "postgresql-collector.log": ofPostgres(readCollected),
+    // The other files of its directory have passwords and keys.
+    "pgbouncer.ini": ofPooler(async ({ poolerDirectory }) => {
+      const { text, isCut } = await readRotated(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
+      return { text, note: noteOf(isCut) };
+    }),
+    "pooler.log": ofPooler(async ({ poolerLogFile }) => {
+      const { text, isCut } = await readRotated(poolerLogFile, FILE_BYTES_MAX);
+      return { text: poolerMessages(text), note: noteOf(isCut) };
+    }),
+  } satisfies Record<string, Source>;
+  return { sources, secrets: shown.secrets };
+}
+
+/** What the command line reads by itself. Null: no member is set up on this host. */
+export async function readHostFiles(
+  configPath: string | null,
+  environment: Environment,
+  clock: Clock,
+): Promise<MemberFiles | null> {
+  const loaded = loadMemberConfig(configPath, environment);
+  const config = loaded.ok ? loaded.value : null;
+  const hasData = config !== null && existsSync(config.dataDir);
+  if (!hasData && !existsSync(configPath ?? USUAL_CONFIG)) return null;
+  const { sources, secrets } = hostSources({ configPath, config, environment, clock });
+  const files = await Promise.all(
+    Object.entries(sources).map(([name, source]) => supportFile(name, source, secrets, clock)),
+  );
+  return { member: config?.name ?? "this-host", files, problem: null };
+}
+
+function readHostFile(configPath: string | null): Result<string, string> {
+  return configPath === null && !existsSync(USUAL_CONFIG) ? ok("") : readTextFile(configPath ?? USUAL_CONFIG);
+}
+
+function describeHost(clock: Clock): unknown {
+  return {
+    guacamole: RELEASE,
+    hostname: hostname(),
+    kernel: release(),
+    architecture: process.arch,
+    time: new Date(clock.wallMs()).toISOString(),
+    uptimeSeconds: Math.round(uptime()),
+    processors: availableParallelism(),
+    load: loadavg(),
+    memoryBytes: totalmem(),
+    freeMemoryBytes: freemem(),
+  };
+}
+
+function noteOf(isCut: boolean): string | undefined {
+  return isCut ? "earlier lines are left out" : undefined;
+}
+
+async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {
+  const end = await readLogEnd([path, `${path}.1`], bytesMax);
+  if (end !== null) return end;
+  throw new Error(`${path} does not exist: it has not run here, or logs to the output of its container`);
+}
+
+/** The member's log of earlier runs, too, and what systemd says of it. */
+async function readJournal(signal: AbortSignal): Promise<Content> {
+  if (!existsSync("/run/systemd/system")) return { none: "this host does not run systemd" };
+  const command = ["journalctl", "--unit=guacamole", `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
+  const output: string[] = [];
+  const onOutputLine = (line: string) => output.push(line);
+  const ran = await runProgram({ command: [...command, "--output-fields=MESSAGE"], onOutputLine, signal });
+  const said = ran.ok ? ran.value.stderr : ran.error.message;
+  const lines = output.flatMap((line) => {
+    if (!line.startsWith("{")) return [];
+    const { MESSAGE: message, __REALTIME_TIMESTAMP: microseconds } = parseJson(line) as Record<
+      string,
+      unknown
+    >;
+    if (typeof message !== "string") return [];
+    return message.startsWith("{")
+      ? message
+      : `${new Date(Number(microseconds) / 1000).toISOString()} ${message}`;
+  });
+  if (lines.length > 0) return { log: `${lines.join("\n")}\n`, note: noteOf(lines.length >= JOURNAL_LINES) };
+  if (said === "") return { none: "the journal has nothing of guacamole.service" };
+  throw new Error(
+    /permission|not seeing/i.test(said)
+      ? "this user may not read the journal: run 'sudo guacamole support-bundle' on that host"
+      : `journalctl failed: ${said}`,
+  );
+}
+
+async function readControl(
+  { binDir, dataDir }: PostgresConfig,
+  environment: Environment,
+  signal: AbortSignal,
+): Promise<Content> {
+  const installation = installationOf(binDir, environment["PATH"] ?? "", majorOfData(dataDir));
+  if (!installation.ok) throw new Error(installation.error);
+  const program = join(installation.value.binDirectory, "pg_controldata");
+  const ran = await runProgram({ command: [program, "-D", dataDir], signal });
+  if (!ran.ok) throw new Error(ran.error.message);
+  // With the nonce, one can tell from a login attempt whether a role exists.
+  return { text: ran.value.stdout.replace(/^Mock authentication nonce:.*\n/m, "") };
+}
+
+/** Each format has the same messages, so the first one is enough. */
+async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
+  const [first] = await collectedLogs(dataDir);
+  if (first === undefined) return { none: "PostgreSQL names no file of a logging collector" };
+  const { path, format } = first;
+  const end = await readLogEnd(await collectorFiles(path), POSTGRES_LOG_BYTES);
+  if (end === null) throw new Error(`${path} does not exist`);
+  return { text: serverMessages(end.text, format), note: noteOf(end.isCut) };
+}

@@ -1,0 +1,75 @@
+/** All that a host with receivers of notifications runs (`roadmap/0021-notifications.md`). */
+
+import { join } from "node:path";
+import { DeliveryLoop } from "../../agent/monitoring/delivery-loop.ts";
+import { EventQueue } from "../../agent/monitoring/event-queue.ts";
+import { MajorityWatch } from "../../agent/monitoring/majority-watch.ts";
+import type { Receiver } from "../../agent/monitoring/receiver.ts";
+import { type OwnMember, snapshotOf } from "../../agent/own-member.ts";
+import type { SideLoop } from "../../agent/side-loops.ts";
+import { isChosen, notificationOf } from "../../api/monitoring/notification.ts";
+import { describeLostMajority } from "../../api/status/warnings.ts";
+import type { ClusterEvent } from "../../cluster/command.ts";
+import type { ReceiverTrial } from "../../cluster/monitoring/receivers.ts";
+import type { MemberConfig } from "../../config/config.ts";
+import type { NotifyConfig } from "../../config/notify-config.ts";
+import { newId } from "../../system/system-random.ts";
+import { eventHook, hookUserOf } from "./event-hook.ts";
+import { webhook } from "./webhook.ts";
+
+export class Notifier {
+  readonly loops: readonly SideLoop[];
+  readonly #self: OwnMember;
+  readonly #member: string;
+  readonly #receivers: readonly Receiver[];
+  readonly #stop = new AbortController();
+
+  constructor(
+    self: OwnMember,
+    config: NotifyConfig,
+    host: Pick<MemberConfig, "name" | "dataDir" | "postgres">,
+  ) {
+    this.#self = self;
+    this.#member = host.name;
+    this.#receivers = [
+      ...(config.webhook === null ? [] : [webhook(config.webhook, self.clock)]),
+      ...(config.hook === null ? [] : [eventHook(config.hook, hookUserOf(host.postgres), host.name)]),
+    ];
+    const wording = {
+      isChosen: (event: ClusterEvent) => isChosen(config, event),
+      notificationOf,
+      describeLostMajority,
+    };
+    const majority = new MajorityWatch({
+      ...self,
+      file: join(host.dataDir, "notifications.json"),
+      receiverIds: this.#receivers.map(({ id }) => id),
+      wording,
+    });
+    const deliveries = this.#receivers.map(
+      (receiver) =>
+        new DeliveryLoop({ ...self, receiver, events: new EventQueue(self, receiver.id, wording), majority }),
+    );
+    const reports = () => ({ receivers: deliveries.map(({ status }) => status) });
+    this.loops = [majority, ...deliveries, { name: "receivers", reports, close: () => this.#stop.abort() }];
+  }
+
+  /** One attempt for each receiver, past whatever waits. */
+  test(): Promise<readonly ReceiverTrial[]> {
+    const { clock } = this.#self;
+    const member = this.#member;
+    const event = {
+      name: "notifications.test",
+      atMs: clock.wallMs(),
+      message: `a test from ${member}`,
+      fields: { member },
+    };
+    const notification = notificationOf(newId(), snapshotOf(this.#self), event);
+    return Promise.all(
+      this.#receivers.map(async ({ kind, send }) => {
+        const { isOk, detail, body } = await send(notification, this.#stop.signal);
+        return { receiver: kind, isOk, detail: body === undefined ? detail : `${detail}: ${body}` };
+      }),
+    );
+  }
+}

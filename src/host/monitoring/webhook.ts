@@ -1,0 +1,122 @@
+/** Posts notifications, signed as Standard Webhooks specifies. No message from here has the URL or the secret. */
+import { createHmac } from "node:crypto";
+import { unescape as percentDecoded } from "node:querystring";
+import { type Attempt, type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
+import type { Clock } from "../../base/clock.ts";
+import { certificatesIn } from "../../base/pem.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { readTextFile } from "../../cli/client/read-text.ts";
+import type { Notification } from "../../cluster/monitoring/notification.ts";
+import type { WebhookConfig } from "../../config/notify-config.ts";
+import { http } from "../../system/http.ts";
+
+const TIMEOUT_MS = 10_000;
+/** 24 to 64 bytes. */
+const SECRET = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
+/** The old one and the new one. */
+const SECRETS_MAX = 2;
+const BODY_TOLD = 200;
+
+interface WebhookFiles {
+  readonly secrets: readonly Buffer[];
+  readonly authorities: string | null;
+}
+
+/** The files are read for each attempt, so they can be replaced without a restart. */
+export function webhook(config: WebhookConfig, clock: Clock): Receiver {
+  return {
+    id: receiverId("webhook", config.url),
+    kind: "webhook",
+    async send(notification, stop) {
+      const files = readWebhookFiles(config);
+      if (!files.ok) return { isOk: false, detail: files.error };
+      return post(config.url, files.value, notification, clock.wallMs(), stop);
+    },
+  };
+}
+
+/** The error names the file, and quotes nothing of it. */
+export function readWebhookFiles({ secretFile, caFile }: WebhookConfig): Result<WebhookFiles, string> {
+  const secrets = secretFile === null ? ok([]) : readSecrets(secretFile);
+  if (!secrets.ok) return secrets;
+  if (caFile === null) return ok({ secrets: secrets.value, authorities: null });
+  const text = readTextFile(caFile);
+  if (!text.ok) return text;
+  const certificates = certificatesIn(text.value);
+  if (!certificates.ok) return err(`${caFile} ${certificates.error}`);
+  return ok({ secrets: secrets.value, authorities: certificates.value.join("") });
+}
+
+function readSecrets(file: string): Result<readonly Buffer[], string> {
+  const text = readTextFile(file);
+  if (!text.ok) return text;
+  const lines = text.value.trim().split(/\s+/);
+  const secrets = lines.flatMap((line) => SECRET.exec(line)?.[1] ?? []);
+  if (secrets.length < lines.length || secrets.length > SECRETS_MAX)
+    return err(
+      `${file} must have one or two lines, each with 24 to 64 bytes in base64: 'openssl rand -base64 32' makes one`,
+    );
+  return ok(secrets.map((secret) => Buffer.from(secret, "base64")));
+}
+
+async function post(
+  target: string,
+  { secrets, authorities }: WebhookFiles,
+  notification: Notification,
+  wallMs: number,
+  signal: AbortSignal,
+): Promise<Attempt> {
+  const { id } = notification;
+  const body = JSON.stringify({ ...notification, text: forChat(notification.text) });
+  const timestamp = String(Math.floor(wallMs / 1_000));
+  const sign = (secret: Buffer) =>
+    `v1,${createHmac("sha256", secret).update(`${id}.${timestamp}.${body}`).digest("base64")}`;
+  const url = new URL(target);
+  const login = percentDecoded(`${url.username}:${url.password}`);
+  url.username = "";
+  url.password = "";
+  const answer = await http({
+    url: url.href,
+    route: "environment",
+    deadlineMs: TIMEOUT_MS,
+    signal,
+    method: "POST",
+    headers: {
+      "user-agent": "guacamole",
+      "webhook-id": id,
+      "webhook-timestamp": timestamp,
+      ...(secrets.length === 0 ? {} : { "webhook-signature": secrets.map(sign).join(" ") }),
+      ...(login === ":" ? {} : { authorization: `Basic ${Buffer.from(login).toString("base64")}` }),
+    },
+    body,
+    tls: authorities === null ? undefined : { ca: authorities },
+    reads: "first-chunk",
+  });
+  if (!answer.ok) {
+    const { kind, cause, why } = answer.error;
+    return {
+      isOk: false,
+      detail: kind === "timeout" ? why : why.replace(cause, `the request failed (${cause})`),
+    };
+  }
+  const { isOk, status, text } = answer.value;
+  const detail = `HTTP ${status}${status >= 300 && status < 400 ? ", and redirects are not followed" : ""}`;
+  const said = withoutPartsOf(target, text)
+    .replace(/[\p{Cc}\s]+/gu, " ")
+    .trim();
+  return { isOk, detail, ...(said === "" ? {} : { body: said.slice(0, BODY_TOLD).toWellFormed() }) };
+}
+
+/** Somebody's reason for a pause must not become a link, or call a whole channel. */
+function forChat(text: string): string {
+  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
+}
+
+/** Servers quote the path that they do not know. */
+function withoutPartsOf(url: string, text: string): string {
+  const parts = url.split(/[/?&=:@#]/).filter((part) => part.length >= 6);
+  return [...parts, ...parts.map((part) => percentDecoded(part))].reduce(
+    (rest, part) => rest.replaceAll(part, "…"),
+    text,
+  );
+}

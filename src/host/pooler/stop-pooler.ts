@@ -1,0 +1,40 @@
+/** `guacamole pooler stop`: ends this host's PgBouncer, which outlives the member and the supervisor. */
+import { err, ok, type Result } from "../../base/result.ts";
+import type { MemberConfig } from "../../config/config.ts";
+import { loadMemberConfig } from "../../config/config-file.ts";
+import { PoolerFiles } from "../../supervisor/pooler/pooler-files.ts";
+import { findPooler, PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
+import { connectSupervisor } from "../../supervisor/socket/client.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import { systemClock as clock } from "../../system/system-clock.ts";
+import { alone } from "../data-lock.ts";
+
+type Stopped = Result<{ readonly wasRunning: boolean }, string>;
+
+/** Refused while the member runs, which would start it again. */
+export async function stopPooler(configPath: string | null): Promise<Stopped> {
+  const config = loadMemberConfig(configPath, process.env);
+  if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
+  return alone(config.value.dataDir, () => endPooler(config.value));
+}
+
+/** For whoever has the member's lock. */
+export async function endPooler({ postgres, supervisorSocket }: MemberConfig): Promise<Stopped> {
+  return postgres === null ? ok({ wasRunning: false }) : endPoolerOf(postgres.dataDir, supervisorSocket);
+}
+
+export async function endPoolerOf(dataDirectory: string, socketPath: string): Promise<Stopped> {
+  const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
+  const wasRunning = findPooler(directory) !== null;
+  const supervisor = await connectSupervisor({ socketPath, clock });
+  // Or it would start another one. That of an older release refuses, and starts none.
+  if (supervisor.ok)
+    await supervisor.value.request({ kind: "end-pooler" }).finally(() => supervisor.value.close());
+  const left = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
+  left.adopt();
+  await left.stop();
+  const still = findPooler(directory);
+  if (still !== null) return err(`PgBouncer still runs, as process ${still.pid}: end it, and try again`);
+  await new PoolerFiles(statePaths(dataDirectory)).remove();
+  return ok({ wasRunning });
+}

@@ -1,0 +1,31 @@
+import type { MemberConfig, PostgresConfig } from "../config/config.ts";
+import { startSupervisorProcess } from "../supervisor/process/spawn.ts";
+import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
+import { systemClock } from "../system/system-clock.ts";
+import { selfCommand } from "./this-process.ts";
+
+const START_DEADLINE_MS = 10_000;
+
+/** For commands that work without a member. Where no supervisor runs, one is started. @throws {Error} if it does not come up. */
+export async function reachSupervisor(
+  config: MemberConfig,
+  postgres: PostgresConfig,
+  binDirectory: string,
+): Promise<SupervisorClient> {
+  const socketPath = config.supervisorSocket;
+  const found = await connectSupervisor({ socketPath, clock: systemClock });
+  if (found.ok) return found.value;
+  await startSupervisorProcess({
+    command: [...selfCommand(), "supervise"],
+    dataDirectory: postgres.dataDir,
+    binDirectory,
+    socketPath,
+    user: postgres.user,
+    environment: process.env,
+    clock: systemClock,
+    deadlineMs: START_DEADLINE_MS,
+  });
+  const started = await connectSupervisor({ socketPath, clock: systemClock });
+  if (!started.ok) throw new Error(started.error);
+  return started.value;
+}

@@ -1,0 +1,160 @@
+/** `guacamole break-glass local`: superuser access on this host, without asking anybody, and never without a trace. */
+
+import { messageOf } from "../../base/message-of.ts";
+import { EXIT } from "../../cli/client/exit-code.ts";
+import type { LocalAccessOptions } from "../../cli/client/ports.ts";
+import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
+import { loadMemberConfig } from "../../config/config-file.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { Probe } from "../../postgres/probe.ts";
+import { psqlIn } from "../../postgres/psql.ts";
+import { installationOf } from "../../postgres/versions.ts";
+import { leaveTrace } from "../../supervisor/roles/local-trace.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import { runAtTerminal } from "../../system/program.ts";
+import { systemClock } from "../../system/system-clock.ts";
+import { newId } from "../../system/system-random.ts";
+import { ownUser } from "../../system/system-user.ts";
+import { socketNow } from "../members/server-place.ts";
+import { reachSupervisor } from "../reach-supervisor.ts";
+import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
+
+const LOOK_DEADLINE_MS = 2_000;
+/** How long a PostgreSQL that was started here may take until it lets somebody in. */
+const READY_MS_MAX = 60_000;
+const POLL_MS = 100;
+
+/** Runs psql as the superuser, with a line in the trace before and after. @returns psql's exit code, or why it was not run. */
+export async function accessLocally(options: LocalAccessOptions): Promise<number> {
+  const config = loadMemberConfig(options.configPath, process.env);
+  if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
+  const { postgres } = config.value;
+  if (postgres === null)
+    return fail("this host has no PostgreSQL, because its member is a witness", EXIT.refused);
+  const { uid, username } = ownUser();
+  if (uid !== 0 && username !== postgres.user) {
+    const command = `sudo -u ${postgres.user} guacamole break-glass local …`;
+    return fail(`run it as root or as PostgreSQL's system user: ${command}`, EXIT.refused);
+  }
+  const installation = installationOf(
+    postgres.binDir,
+    process.env["PATH"] ?? "",
+    majorOfData(postgres.dataDir),
+  );
+  if (!installation.ok) return fail(installation.error, EXIT_USAGE);
+  const { binDirectory } = installation.value;
+  const directory = statePaths(postgres.dataDir).localAccessDirectory;
+  const opened = traceOf(options, username);
+  try {
+    leaveTrace(directory, opened);
+  } catch (error) {
+    return fail(
+      `the access cannot be recorded in ${directory}, so it is refused: ${String(error)}`,
+      EXIT_FAILED,
+    );
+  }
+  let exitCode: number = EXIT.refused;
+  try {
+    const problem = await becomeReady(config.value, postgres, binDirectory, options.mayStart);
+    if (problem !== null) return fail(problem, EXIT.refused);
+    exitCode = await runPsql(binDirectory, postgres, opened, options.arguments);
+    return exitCode;
+  } finally {
+    const { session } = opened;
+    leaveTrace(directory, {
+      ...opened,
+      id: `${session}-closed`,
+      what: "closed",
+      atMs: systemClock.wallMs(),
+      exitCode,
+    });
+  }
+}
+
+function traceOf({ reason, who }: LocalAccessOptions, username: string): LocalAccess {
+  const session = newId();
+  const sudoer = process.env["SUDO_USER"];
+  const systemUser = sudoer === undefined ? username : `${username} (sudo: ${sudoer})`;
+  return {
+    id: `${session}-opened`,
+    session,
+    what: "opened",
+    who: who ?? sudoer ?? username,
+    systemUser,
+    reason,
+    atMs: systemClock.wallMs(),
+    exitCode: null,
+  };
+}
+
+/** Null once PostgreSQL lets the superuser in; else why it does not, and what to do. */
+async function becomeReady(
+  config: MemberConfig,
+  postgres: PostgresConfig,
+  binDirectory: string,
+  mayStart: boolean,
+): Promise<string | null> {
+  const look = async () => {
+    const probe = new Probe({ ...socketNow(postgres), clock: systemClock });
+    return probe.look(LOOK_DEADLINE_MS).finally(() => probe.close());
+  };
+  try {
+    const first = await look();
+    if (first.kind === "primary" || first.kind === "standby") return null;
+    if (!mayStart)
+      return `PostgreSQL accepts no connections (${first.detail}); --start starts it as a read-only standby`;
+    await start(config, postgres, binDirectory);
+    const untilMs = systemClock.nowMs() + READY_MS_MAX;
+    let last = first.detail;
+    while (systemClock.nowMs() < untilMs) {
+      const seen = await look();
+      if (seen.kind === "primary" || seen.kind === "standby") return null;
+      last = seen.detail;
+      await systemClock.sleep(POLL_MS);
+    }
+    return `PostgreSQL was started, but accepts no connections (${last}): see ${statePaths(postgres.dataDir).postgresLogFile}`;
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+/**
+ * Through the supervisor, the only one that starts PostgreSQL; always as a standby: another host may reign, and nobody here can
+ * know.
+ */
+async function start(config: MemberConfig, postgres: PostgresConfig, binDirectory: string): Promise<void> {
+  const client = await reachSupervisor(config, postgres, binDirectory);
+  try {
+    const looked = await ask(client, { kind: "look", isPatient: true });
+    const { newestEpoch } = looked.look.promises;
+    const started = await client.request({ kind: "start", epoch: newestEpoch });
+    if (!started.ok) throw new Error(`PostgreSQL cannot be started: ${started.message}`);
+  } finally {
+    client.close();
+  }
+}
+
+/** Its statements are logged, under the name of whoever it is. */
+async function runPsql(
+  binDirectory: string,
+  postgres: PostgresConfig,
+  { who }: LocalAccess,
+  parameters: readonly string[],
+): Promise<number> {
+  const { socketDirectory, port } = socketNow(postgres);
+  const exited = runAtTerminal([psqlIn(binDirectory), ...parameters], {
+    ...process.env,
+    PGHOST: socketDirectory,
+    PGPORT: String(port),
+    PGUSER: "postgres",
+    PGDATABASE: process.env["PGDATABASE"] ?? "postgres",
+    PGAPPNAME: `break-glass ${who}`.slice(0, 63),
+    // A primary that is cut off has sessions read-only.
+    PGOPTIONS: "-c log_statement=all -c default_transaction_read_only=off",
+  });
+  // Ctrl-C and a terminal that goes are for psql; this process must live to leave the second line.
+  process.on("SIGHUP", () => undefined);
+  return exited;
+}

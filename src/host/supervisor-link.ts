@@ -1,0 +1,322 @@
+/**
+ * The member's connection to its supervisor. It finds a running one, starts a missing one (on a host), and reconnects after a restart.
+ * In a pod the supervisor is another container's entry point, and the member only waits for it.
+ */
+
+import type { SupervisorPort } from "../agent/ports.ts";
+import type { Clock } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import { messageOf } from "../base/message-of.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
+import { atAddresses, type Upstream } from "../cluster/managed-settings.ts";
+import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
+import type { HealthNotice, HealthPlace, Hearing } from "../cluster/status/health-notice.ts";
+import { knownAddresses } from "../peer/known-addresses.ts";
+import type { MemberTls } from "../store/member-files.ts";
+import { processStartTicks } from "../supervisor/process/process-table.ts";
+import {
+  replaceSupervisorProcess,
+  type StartSupervisorOptions,
+  startSupervisorProcess,
+} from "../supervisor/process/spawn.ts";
+import type { Wanted } from "../supervisor/process/started-with.ts";
+import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
+import type { MessageKind } from "../supervisor/socket/messages.ts";
+import type {
+  Answered,
+  RequestOfKind,
+  SupervisorEvent,
+  SupervisorReport,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "../supervisor/socket/protocol.ts";
+import { SupervisorRelease } from "./members/supervisor-release.ts";
+
+export interface SupervisorLinkOptions {
+  readonly socketPath: string;
+  readonly dataDirectory: string;
+  readonly user: string;
+  /** Null: something else starts the supervisor. */
+  readonly start: { readonly command: readonly string[]; readonly binDirectory: string } | null;
+  /** What the host's file and the environment say of the supervisor. */
+  readonly wanted: Wanted;
+  /** Gets each report before the caller does. */
+  readonly onReport?: (report: SupervisorReport) => void;
+  /** The present certificates for PostgreSQL, sent at each connection and after each renewal. */
+  readonly tls: () => MemberTls;
+  /** The key of the member's database, if its file may go when this process ends. */
+  readonly storeKey: () => string | null;
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Version and commit of this member's binary. */
+  readonly release: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const START_DEADLINE_MS = 10_000;
+/** It includes the wait for a good moment. */
+const REPLACE_DEADLINE_MS = 30_000;
+const KNOWS_NO_SITES =
+  "its supervisor runs an older release, which cannot replicate from a server outside the cluster: 'guacamole status' shows how to replace the supervisor";
+
+function isAboutOutside(request: SupervisorRequest): boolean {
+  if (request.kind === "configure") return request.settings.upstream?.outside !== undefined;
+  return request.kind === "look-at-source" || ("source" in request && request.source.outside !== undefined);
+}
+
+/** A clone, a rewind or a question goes to the addresses that its server's name last had. Those of a stream are part of the settings. */
+function withAddresses<Request extends SupervisorRequest>(request: Request): Request {
+  const located = (server: Upstream) => atAddresses(server, knownAddresses().get(server.host));
+  const asked: SupervisorRequest = request;
+  if (asked.kind === "look-at-source") return { ...request, hosts: asked.hosts.map(located) };
+  return "source" in asked ? { ...request, source: located(asked.source) } : request;
+}
+
+export class SupervisorLink implements SupervisorPort {
+  readonly #options: SupervisorLinkOptions;
+  readonly #listeners = new Set<(event: SupervisorEvent) => void>();
+  #client: SupervisorClient | null = null;
+  /** A connection on which the supervisor has not taken the certificates yet. That needs its disk. */
+  #unready: SupervisorClient | null = null;
+  #installed: MemberTls | null = null;
+  #own: OwnTls = {};
+  #takenOwn = "{}";
+  #knowsSites = false;
+  #stalledDisks: readonly DiskStatus[] = [];
+  #ownInUse: OwnTlsInUse | null | undefined = null;
+  /** What the supervisor was last asked to answer for. */
+  #shared: { readonly client: SupervisorClient; readonly key: string; takes: Hearing } | null = null;
+  /** The supervisor reads `addresses` of an upstream. */
+  takesAddresses = false;
+  /** Called when a plain look has been sent. */
+  onLook: () => void = () => undefined;
+  #connecting: Promise<SupervisorClient> | null = null;
+  readonly #release: SupervisorRelease;
+
+  constructor(options: SupervisorLinkOptions) {
+    this.#options = options;
+    const { release, wanted, start, clock, log } = options;
+    const replace =
+      start === null ? null : () => replaceSupervisorProcess(this.#howToStart(start, REPLACE_DEADLINE_MS));
+    this.#release = new SupervisorRelease({ release, wanted, replace, clock, log });
+  }
+
+  async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
+    if (request.kind === "look") this.#stalledDisks = [];
+    const needsNoDisk = request.kind === "stop";
+    const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
+    // It would take the server for a member.
+    if (!this.#knowsSites && isAboutOutside(request))
+      return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
+    const isPlainLook = request.kind === "look" && Object.keys(request).length === 1;
+    const asked = isPlainLook ? client.look() : client.request<Kind>(withAddresses(request));
+    if (isPlainLook) this.onLook();
+    const response = (await asked) as SupervisorResponse<Kind>;
+    if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
+    if (!response.ok) return response;
+    this.#release.saw(response.look);
+    this.#options.onReport?.(response.look);
+    this.#ownInUse = response.look.ownTls;
+    this.takesAddresses = response.look.dialled !== undefined;
+    return response;
+  }
+
+  get stalledDisks(): readonly DiskStatus[] {
+    return this.#stalledDisks;
+  }
+
+  /** Null: none has answered yet. */
+  get status(): SupervisorStatus | null {
+    return this.#release.status;
+  }
+
+  /** As in `MemberStatus`. */
+  get notInForce(): readonly string[] {
+    return this.#release.notInForce;
+  }
+
+  onEvent(listener: (event: SupervisorEvent) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** The last certificates that PostgreSQL got. Null: unknown to this process. */
+  get installed(): MemberTls | null {
+    return this.#installed;
+  }
+
+  /** PostgreSQL reloads them, and its sessions continue. If there is no supervisor now, the next one gets them. */
+  async renewCertificates(): Promise<Result<void, string>> {
+    const client = this.#client;
+    if (client === null) return ok(undefined);
+    try {
+      await this.#install(client);
+      return ok(undefined);
+    } catch (error) {
+      return err(messageOf(error));
+    }
+  }
+
+  /** The same for the owner's certificates and the members' password. What the supervisor has is not sent again. */
+  async offerOwnTls(own: OwnTls): Promise<Result<void, string>> {
+    this.#own = own;
+    return this.#client === null ? ok(undefined) : this.#installOwn(this.#client);
+  }
+
+  /** @returns why PostgreSQL would not start with these. Null: nothing is known against them. @throws if no supervisor answers. */
+  async whyRefused(own: OwnTls): Promise<string | null> {
+    const tried = await this.request({ kind: "try-own-tls", own });
+    return !tried.ok && tried.code === "program-failed" ? tried.message : null;
+  }
+
+  /** Null: no supervisor has answered yet. Undefined: it is of an older release. */
+  get ownTls(): OwnTlsInUse | null | undefined {
+    return this.#ownInUse;
+  }
+
+  /** How the present supervisor learns that this member lives. */
+  get hearing(): Hearing {
+    return this.#shared !== null && this.#shared.client === this.#client ? this.#shared.takes : "nothing";
+  }
+
+  /** It answers load balancers there while this member does not, from what it was told last. @param calmMs as in `share-health`. */
+  shareHealth(place: HealthPlace, notice: HealthNotice, calmMs?: number): void {
+    const client = this.#client;
+    if (client === null) return;
+    const offer = { place, ...(calmMs === undefined ? {} : { calmMs }) };
+    const key = JSON.stringify(offer);
+    if (this.#shared?.client === client && this.#shared.key === key) {
+      if (this.#shared.takes !== "nothing") client.tell({ health: notice });
+      return;
+    }
+    const shared = { client, key, takes: "nothing" as Hearing };
+    this.#shared = shared;
+    client.request({ kind: "share-health", ...offer }).then(
+      (answer) => {
+        // One of an older release does not know the word, and answers nobody.
+        if (!answer.ok) return;
+        shared.takes = answer.hearsLooks === true ? "looks" : "notices";
+        client.tell({ health: notice });
+      },
+      // The connection ended, or the answer is late: the supervisor may have the ports, and is asked anew.
+      () => {
+        if (this.#shared === shared) this.#shared = null;
+      },
+    );
+  }
+
+  /** For a host that belongs to no cluster: it has no certificates to install, and holds no lease. */
+  async connectAsStranger(): Promise<void> {
+    this.#client = await this.#findOrStart();
+  }
+
+  /** Only the connection ends. The supervisor continues. */
+  close(): void {
+    this.#client?.close();
+    this.#client = null;
+    this.#unready?.close();
+    this.#unready = null;
+  }
+
+  #connected(): Promise<SupervisorClient> {
+    this.#connecting ??= this.#connect().finally(() => {
+      this.#connecting = null;
+    });
+    return this.#connecting;
+  }
+
+  async #open(): Promise<SupervisorClient> {
+    const { log, socketPath } = this.#options;
+    const client = await this.#findOrStart();
+    client.onEvent((event) => {
+      for (const listener of this.#listeners) listener(event);
+    });
+    client.onDisconnect(() => {
+      log.warn("supervisor.lost", { socketPath });
+      this.#client = null;
+      this.#unready = null;
+    });
+    return client;
+  }
+
+  async #connect(): Promise<SupervisorClient> {
+    const { log, socketPath } = this.#options;
+    const client = this.#unready ?? (await this.#open());
+    this.#unready = client;
+    // Only a look is answered while a disk hangs, and the failover depends on what it says.
+    const seen = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
+    if (!seen.ok && seen.disks !== undefined) {
+      this.#stalledDisks = seen.disks;
+      throw new Error(seen.message);
+    }
+    const installed = await this.#install(client);
+    this.#knowsSites = installed.look.knowsSites === true;
+    await this.#sayHello(client);
+    // Before anything can start PostgreSQL. On a full disk the member must reach its supervisor without them: they are offered again.
+    this.#takenOwn = "{}";
+    const own = await this.#installOwn(client);
+    if (!own.ok) log.warn("certificate.not-taken", { by: "PostgreSQL", why: own.error });
+    if (!client.isConnected) throw new Error("the connection to the supervisor ended");
+    this.#client = client;
+    this.#unready = null;
+    log.info("supervisor.connected", { socketPath, postgresVersion: installed.look.postgresVersion });
+    return client;
+  }
+
+  /** Until the supervisor has the latest, also what is offered meanwhile. */
+  async #installOwn(client: SupervisorClient): Promise<Result<void, string>> {
+    try {
+      for (let own = this.#own; JSON.stringify(own) !== this.#takenOwn; own = this.#own) {
+        await this.#install(client, own);
+        this.#takenOwn = JSON.stringify(own);
+      }
+      return ok(undefined);
+    } catch (error) {
+      return err(messageOf(error));
+    }
+  }
+
+  async #install(client: SupervisorClient, own: OwnTls = {}): Promise<Answered<"install-certificates">> {
+    const tls = this.#options.tls();
+    const installed = await client.request({ kind: "install-certificates", ...tls, own });
+    if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
+    // A supervisor of an older release stores the lists, but refuses nobody.
+    const { refusesRevoked = false } = installed.look;
+    this.#installed = refusesRevoked ? tls : { ...tls, revocationsPem: null };
+    return installed;
+  }
+
+  /** So that the supervisor can replace this process if it hangs while PostgreSQL is primary under a lease. */
+  async #sayHello(client: SupervisorClient): Promise<void> {
+    const startTicks = processStartTicks(process.pid);
+    // In a pod the supervisor sees other process ids.
+    if (this.#options.start === null || startTicks === null) return;
+    const storeKey = this.#options.storeKey();
+    const who = { pid: process.pid, startTicks, ...(storeKey === null ? {} : { storeKey }) };
+    const said = await client.request({ kind: "hello", ...who });
+    // A supervisor of an older release does not know the request, and has no leases.
+    if (!said.ok) this.#options.log.info("supervisor.hello-refused", { why: said.message });
+  }
+
+  async #findOrStart(): Promise<SupervisorClient> {
+    const { socketPath, clock, start, log } = this.#options;
+    await this.#release.settled();
+    const found = await connectSupervisor({ socketPath, clock });
+    if (found.ok) return found.value;
+    if (start === null) throw new Error(found.error);
+    const pid = await startSupervisorProcess(this.#howToStart(start, START_DEADLINE_MS));
+    log.info("supervisor.started", { pid, socketPath });
+    const started = await connectSupervisor({ socketPath, clock });
+    if (!started.ok) throw new Error(started.error);
+    return started.value;
+  }
+
+  #howToStart(
+    { command, binDirectory }: NonNullable<SupervisorLinkOptions["start"]>,
+    deadlineMs: number,
+  ): StartSupervisorOptions {
+    const { socketPath, dataDirectory, user, environment, clock } = this.#options;
+    return { command, binDirectory, dataDirectory, socketPath, user, environment, clock, deadlineMs };
+  }
+}

@@ -1,0 +1,16 @@
+import { plainValue } from "../base/plain-text.ts";
+import { type LogFormat, type LogLevel, type ProcessLog, processLog } from "./process-log.ts";
+
+/** This process's log, as GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT want it. @param bound fields of every line. */
+export function openLog(bound: Readonly<Record<string, unknown>>): ProcessLog {
+  return processLog(logLevel(), logFormat(), bound);
+}
+
+function logLevel(): LogLevel {
+  const wanted = plainValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
+  return wanted === "debug" || wanted === "warn" || wanted === "error" ? wanted : "info";
+}
+
+function logFormat(): LogFormat {
+  return plainValue(process.env["GUACAMOLE_LOG_FORMAT"] ?? "") === "text" ? "text" : "json";
+}

@@ -1,0 +1,179 @@
+/**
+ * The connection to a syslog daemon. A message that cannot be handed over rejects. Nothing is kept here, and every wait has a limit.
+ */
+
+import { createSocket } from "node:dgram";
+import { closeSync } from "node:fs";
+import type { SyslogLink } from "../agent/history/syslog-forwarder.ts";
+import { framed } from "../agent/history/syslog-message.ts";
+import type { Clock } from "../base/clock.ts";
+import { certificatesIn } from "../base/pem.ts";
+import { within } from "../base/within.ts";
+import { readTextFile } from "../cli/client/read-text.ts";
+import type { SyslogConfig, SyslogTarget } from "../config/syslog-target.ts";
+import { openDatagram, sendDatagram } from "../supervisor/process/libc.ts";
+
+const CONNECT_MS = 5_000;
+const SEND_MS = 5_000;
+/** How often a daemon that reads slowly is tried again. */
+const RETRY_MS = 10;
+
+/** @throws {Error} that says why the daemon cannot be reached. */
+export function openSyslog({ target, caFile }: SyslogConfig, clock: Clock): Promise<SyslogLink> {
+  if (target.kind === "unix") return openUnix(target.path, clock);
+  if (target.kind === "udp") return openUdp(target, clock);
+  return openStream(target, caFile, clock);
+}
+
+async function openUnix(path: string, clock: Clock): Promise<SyslogLink> {
+  const file = openDatagram(path);
+  if (typeof file === "string") throw new Error(file);
+  let isOpen = true;
+  return {
+    async send(message) {
+      const untilMs = clock.nowMs() + SEND_MS;
+      while (isOpen) {
+        const sent = sendDatagram(file, Buffer.from(message));
+        if (sent === "sent") return;
+        if (sent !== "full") throw new Error(sent);
+        if (clock.nowMs() >= untilMs) throw new Error("it does not read what is sent");
+        await clock.sleep(RETRY_MS);
+      }
+      throw new Error("the connection to it is closed");
+    },
+    close() {
+      if (isOpen) closeSync(file);
+      isOpen = false;
+    },
+  };
+}
+
+type Remote = Exclude<SyslogTarget, { kind: "unix" }>;
+
+async function openUdp({ host, port }: Remote, clock: Clock): Promise<SyslogLink> {
+  const socket = createSocket({ type: host.includes(":") ? "udp6" : "udp4" });
+  let failure: Error | null = null;
+  let isOpen = true;
+  // An earlier message may have reached nobody: the next send reports it.
+  socket.on("error", (error) => {
+    failure = error;
+  });
+  const connected = new Promise<void>((resolve, reject) => {
+    socket.once("error", reject);
+    socket.connect(port, host, () => resolve());
+  });
+  try {
+    await within(connected, CONNECT_MS, { clock, what: host });
+  } catch (error) {
+    socket.close();
+    throw error;
+  }
+  return {
+    send(message) {
+      if (failure !== null) return Promise.reject(failure);
+      return new Promise((resolve, reject) =>
+        socket.send(message, (error) => (error == null ? resolve() : reject(error))),
+      );
+    },
+    close() {
+      failure ??= new Error("the connection to it is closed");
+      if (isOpen) socket.close();
+      isOpen = false;
+    },
+  };
+}
+
+interface Stream {
+  write(bytes: Uint8Array): number;
+  end(): void;
+  terminate(): void;
+}
+
+/** Over TLS the daemon's certificate must be signed by the CA, for the daemon's name. */
+async function openStream(
+  { kind, host, port }: Remote,
+  caFile: string | null,
+  clock: Clock,
+): Promise<SyslogLink> {
+  const ready = Promise.withResolvers<void>();
+  const state: { failure: Error | null; onDrain: () => void } = { failure: null, onDrain: () => {} };
+  const fail = (error: Error) => {
+    state.failure ??= error;
+    ready.reject(state.failure);
+    state.onDrain();
+  };
+  ready.promise.catch(() => {
+    // Nobody may be waiting when the connection fails: the next send reports it.
+  });
+  const tls = kind === "tls" ? { serverName: host, ...authorityIn(caFile) } : null;
+  const connecting = Bun.connect({
+    hostname: host,
+    port,
+    ...(tls === null ? {} : { tls }),
+    socket: {
+      data: () => undefined,
+      open: () => {
+        if (tls === null) ready.resolve();
+      },
+      handshake(_socket, isAuthorized, error) {
+        if (isAuthorized) ready.resolve();
+        else fail(new Error(`its certificate is not trusted: ${error?.message ?? "no reason is given"}`));
+      },
+      drain: () => state.onDrain(),
+      end: () => fail(new Error("it closed the connection")),
+      close: () => fail(new Error("the connection is closed")),
+      error: (_socket, error) => fail(error),
+    },
+  });
+  const socket: Stream = await within(connecting, CONNECT_MS, { clock, what: host }).catch(
+    (error: unknown) => {
+      connecting.then(
+        (late) => late.terminate(),
+        () => undefined,
+      );
+      throw error;
+    },
+  );
+  try {
+    await within(ready.promise, CONNECT_MS, { clock, what: host });
+  } catch (error) {
+    socket.terminate();
+    throw error;
+  }
+  return {
+    async send(message) {
+      await within(writeAll(socket, Buffer.from(framed(message)), state), SEND_MS, { clock, what: host });
+    },
+    close: () => {
+      fail(new Error("the connection to it is closed"));
+      socket.end();
+    },
+  };
+}
+
+async function writeAll(
+  socket: Stream,
+  bytes: Uint8Array,
+  state: { readonly failure: Error | null; onDrain: () => void },
+): Promise<void> {
+  for (let written = 0; written < bytes.byteLength; ) {
+    if (state.failure !== null) throw state.failure;
+    const drained = new Promise<void>((resolve) => {
+      state.onDrain = resolve;
+    });
+    const taken = socket.write(bytes.subarray(written));
+    if (taken < 0) throw new Error("the connection is closed");
+    written += taken;
+    if (written < bytes.byteLength) await drained;
+  }
+}
+
+/** @throws if the file is missing or holds no certificate. */
+function authorityIn(caFile: string | null): { readonly ca?: string } {
+  if (caFile === null) return {};
+  const text = readTextFile(caFile);
+  if (!text.ok) throw new Error(text.error);
+  const certificates = certificatesIn(text.value);
+  if (!certificates.ok) throw new Error(`${caFile} ${certificates.error}`);
+  return { ca: certificates.value.join("") };
+}

@@ -1,0 +1,72 @@
+/** What finds or forms the cluster, with the member's own API as its hands: it can do what a person on this host can, and no more. */
+
+import type { ProblemDocument } from "../api/http/problem.ts";
+import type { Api } from "../api/server/create-api.ts";
+import { parseJson } from "../base/nesting.ts";
+import { err, ok } from "../base/result.ts";
+import { holdForStorage, storagePlacesOf } from "../bootstrap/former-cluster.ts";
+import { Founder } from "../bootstrap/founder.ts";
+import type { FounderOptions } from "../bootstrap/founder-options.ts";
+import { noteFirstVerdict } from "../host/kubernetes/first-verdict.ts";
+import { holdForService } from "../host/kubernetes/former-cluster.ts";
+import type { MemberProcessOptions } from "../host/member-options.ts";
+import { StorageLook } from "../host/members/storage-look.ts";
+import { newId } from "../system/system-random.ts";
+
+/** Null: the host's file leaves it to people. */
+export function founderOf(
+  options: MemberProcessOptions,
+  api: Api,
+  member: FounderOptions["member"],
+): Founder | null {
+  const { config, clock, log } = options;
+  const { founding, kubernetes, postgres } = config;
+  if (founding === null) return null;
+  const storage = new StorageLook(options);
+  const clusterName = () => {
+    const found = member();
+    return found === null || found === "entering" ? founding.clusterName : found.consensus.state.name;
+  };
+  return new Founder({
+    config: founding,
+    name: config.name,
+    address: config.api.advertise,
+    instance: newId(),
+    clock,
+    log,
+    member,
+    async formerCluster(plan) {
+      const findings = storage.findingsIn(
+        storagePlacesOf(postgres?.backupTool ?? null, plan, founding.clusterName),
+      );
+      return holdForStorage(founding, findings) ?? (kubernetes === null ? null : holdForService(kubernetes));
+    },
+    noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),
+    asOwner: ownerOf(api, 'init = "auto"'),
+    readPlan: async (part) =>
+      (await import("../host/members/read-plan.ts")).readPlan(config, clusterName(), part),
+    siteRoute: config.siteRoute,
+  });
+}
+
+/** Sends requests to the member's own API, with all rights. @param reason for the audit trail. */
+export function ownerOf(api: Api, usualReason: string): FounderOptions["asOwner"] {
+  return async (method, path, body, reason = usualReason, ifGeneration) => {
+    const condition = ifGeneration === undefined ? {} : { "if-match": `"${ifGeneration}"` };
+    const request = new Request(`http://localhost${path}`, {
+      method,
+      headers: { "content-type": "application/json", "x-reason": reason, ...condition },
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+    const response = await api.handle(request, "local");
+    const answer = parseJson(await response.text());
+    if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
+    const { code, detail, hint, errors = [] } = answer as ProblemDocument;
+    return err({
+      status: response.status,
+      code,
+      why: hint === undefined ? detail : `${detail} ${hint}`,
+      errors,
+    });
+  };
+}

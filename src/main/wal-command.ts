@@ -1,0 +1,64 @@
+/**
+ * `guacamole wal archive` and `guacamole wal fetch`. Their exit codes are for PostgreSQL, and signals end them as they end `cp`.
+ *
+ * @see https://www.postgresql.org/docs/current/continuous-archiving.html
+ */
+import { existsSync, writeSync } from "node:fs";
+import { basename } from "node:path";
+import { messageOf } from "../base/message-of.ts";
+import { archiveFile, fetchFile } from "../postgres/backup/directory-archive.ts";
+
+/** PostgreSQL tries to archive the file again, or takes a fetch for the end of the archive. */
+const EXIT_FAILED = 1;
+/** Above 125, so that a recovery fails. Shells use 126 to 192 for other things. */
+const EXIT_CANNOT_LOOK = 200;
+const STANDARD_ERROR = 2;
+
+/** Whether this command line is for `runWal`. */
+export function runsWal(argv: readonly string[]): boolean {
+  const [group, command] = argv;
+  const wantsHelp = argv.includes("--help") || argv.includes("-h");
+  return group === "wal" && (command === "archive" || command === "fetch") && !wantsHelp;
+}
+
+/** @returns the exit code. */
+export function runWal([, command, ...words]: readonly string[]): number {
+  return command === "archive" ? runArchive(words) : runFetch(words);
+}
+
+function runArchive([file, directory, ...more]: readonly string[]): number {
+  if (!file || !directory || more.length > 0)
+    return say("usage: guacamole wal archive FILE DIRECTORY", EXIT_FAILED);
+  try {
+    const { aside } = archiveFile(file, directory);
+    return aside === null ? 0 : say(`an incomplete copy of ${basename(file)} was moved to ${aside}`, 0);
+  } catch (error) {
+    return say(`${basename(file)} was not archived: ${messageOf(error)}`, EXIT_FAILED);
+  }
+}
+
+function runFetch([directory, name, target, ...more]: readonly string[]): number {
+  if (!directory || !name || !target || more.length > 0)
+    return say("usage: guacamole wal fetch DIRECTORY NAME FILE", EXIT_CANNOT_LOOK);
+  try {
+    return fetchFile(directory, name, target) ? 0 : say(`${directory} does not have ${name}`, EXIT_FAILED);
+  } catch (error) {
+    const exitCode = isAskedByStandby(target) ? EXIT_FAILED : EXIT_CANNOT_LOOK;
+    return say(`${name} cannot be fetched: ${messageOf(error)}`, exitCode);
+  }
+}
+
+/** A standby asks again by itself, and a fatal error would stop it. PostgreSQL runs the command in the data directory. */
+function isAskedByStandby(target: string): boolean {
+  return basename(target).startsWith("RECOVERY") && existsSync("standby.signal");
+}
+
+function say(message: string, exitCode: number): number {
+  try {
+    writeSync(STANDARD_ERROR, `guacamole: ${message}\n`);
+  } catch {
+    // The log's disk may be full. A crash would replace the exit code, which is all that PostgreSQL reads.
+    return exitCode;
+  }
+  return exitCode;
+}

@@ -1,0 +1,122 @@
+/** What an operator has to know of a cluster that came from a backup. Pure. */
+import { nameRecoveredTokens } from "../api/backup/describe-recovered.ts";
+import type { NewClusterDocument } from "../api/backup/from-backup-documents.ts";
+import { certificateFingerprint } from "../api/http/credential.ts";
+import { toInstant } from "../api/http/instant.ts";
+import { formatLsn } from "../base/lsn.ts";
+import type { LoneFindings, RestoreReport } from "../cluster/backup/restore.ts";
+import { isUnconfirmed } from "../cluster/monitoring/apply-unconfirmed.ts";
+import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
+import { countDeclared } from "../cluster/roles/declared.ts";
+import type { ClusterState } from "../cluster/state.ts";
+import type { MemberConfig } from "../config/config.ts";
+
+/** For a recovery that is no drill. Without a listing, a command that has failed for a moment looks the same. */
+export function stillArchives(newWal: string): string {
+  return `The old cluster may still run: the archive has ${newWal}, which was not seen there when the recovery began. Two clusters that write to one archive corrupt each other's backups.`;
+}
+
+/** @param usedCommand the `restore_command` of the recovery. */
+export function describeNewCluster(
+  { name, founding }: MemberConfig,
+  state: ClusterState,
+  report: RestoreReport,
+  {
+    backup,
+    stateAtMs,
+    history,
+    forks,
+    endLsn,
+    newWal,
+    isUnlisted,
+  }: LoneFindings & { readonly backup: string },
+  usedCommand: string,
+): NewClusterDocument {
+  const { removed = [], spec, isDrill } = state;
+  const stateAt = toInstant(stateAtMs);
+  const rotated = Object.entries(spec.declared?.roles ?? {}).filter(
+    ([, role]) => Date.parse(role.logins?.previous.until ?? "") > (state.epochFloor ?? 0),
+  );
+  const recoveredAtMs = state.unconfirmed?.find(({ subject }) => subject === "recovered-tokens")?.atMs;
+  const tokens = recoveredAtMs === undefined ? "" : nameRecoveredTokens(state, recoveredAtMs);
+  const notes = [
+    report.target?.kind === "latest"
+      ? "WAL that the lost hosts had not archived is lost with its commits. Nothing here shows how much that was."
+      : "Nothing that was written after the recovery target is in this cluster.",
+    ...(isUnlisted === true
+      ? [
+          "The archive could not be listed, so its end is not certain: a gap of more than 31 files with little WAL behind it looks like the end. Compare the time of the last commit with what you expect, or set wal-dir under [backup] of guacamole.toml.",
+        ]
+      : []),
+    ...forks.map((fork) => `Not replayed: ${fork}.`),
+    `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
+    ...(tokens === ""
+      ? []
+      : [
+          `These API tokens were restored: ${tokens}. 'guacamole token revoke NAME' revokes one, and 'guacamole confirm recovered-tokens' keeps the rest.`,
+        ]),
+    ...(countDeclared(spec.declared ?? null) === 0
+      ? []
+      : [
+          "The spec's roles and databases may be older than the data, so differences are now only reported, not corrected. 'guacamole role list' and 'guacamole database list' show them. Correct the spec, and then set declared.drift back to its previous value.",
+        ]),
+    ...(rotated.length === 0
+      ? []
+      : [
+          `A password rotation was in progress at the backup. When its overlap ends, the older login is locked, even if it was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotated.map(([role]) => role).join(", ")}.`,
+        ]),
+    ...(isDrill === true ? notesOfDrill(newWal) : notesOfSuccessor(state, usedCommand, newWal)),
+  ];
+  return {
+    cluster: state.name,
+    member: name,
+    backup,
+    stateAt,
+    caFingerprint: certificateFingerprint(state.authority.certificatePem),
+    timeline: history.timeline,
+    reached: report.reached ?? "",
+    endLsn: formatLsn(endLsn),
+    missing: report.missing ?? null,
+    notes,
+    formerMembers: removed.filter(({ atMs }) => atMs === removed.at(-1)?.atMs).map((each) => each.name),
+    joinsByItself: founding !== null,
+    ...(isDrill === true ? { isDrill } : {}),
+  };
+}
+
+function notesOfDrill(newWal: string | undefined): readonly string[] {
+  return [
+    ...(newWal === undefined
+      ? []
+      : [
+          `The archive has ${newWal} by now, which is normal while the original cluster is running. The drill does not have that WAL.`,
+        ]),
+    "This cluster is a drill, and cannot become the live cluster. It archives nothing, makes and removes no backups, runs no hooks and no subscriptions, and sends no notifications.",
+    "Do not drop a subscription with SQL: that drops its slot at the publisher. Jobs inside the database, such as those of pg_cron, do run.",
+  ];
+}
+
+function notesOfSuccessor(
+  state: ClusterState,
+  usedCommand: string,
+  newWal: string | undefined,
+): readonly string[] {
+  return [
+    ...(newWal === undefined ? [] : [`${stillArchives(newWal)} Stop one of them now.`]),
+    ...(usedCommand === restoreCommandOf(state.spec)
+      ? []
+      : [
+          "The spec still has the former archive_command and restore_command: 'guacamole backup set --archive-dir' or 'guacamole config set' changes them.",
+        ]),
+    ...(isUnconfirmed(state, "recovered-retention")
+      ? [
+          "The retention is paused, so no backup and no WAL is removed. When you have checked the data, 'guacamole confirm recovered-retention' resumes it.",
+        ]
+      : []),
+    "Subscriptions are paused, and replication slots have lost their positions. 'guacamole status' names them.",
+    state.formerClusters?.at(-1)?.claim === "confirmed"
+      ? "Lost hosts that come back are told to stop, if they run 0.5.0 or later."
+      : `Lost hosts that come back would be a second cluster. If this cluster replaces the old one, run 'guacamole recover confirm ${state.name}': then they are told to stop.`,
+    "When the others have joined, run 'guacamole backup create'.",
+  ];
+}

@@ -1,0 +1,91 @@
+/** Makes this host the only member of a new cluster, from the cluster state in a backup. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
+import { apply } from "../cluster/apply.ts";
+import type { Change, Command } from "../cluster/command.ts";
+import { encodeCommand } from "../cluster/command-codec.ts";
+import { commonNameOf } from "../cluster/identity/common-name.ts";
+import { recoveryChanges } from "../cluster/members/recover-group.ts";
+import { countDeclared } from "../cluster/roles/declared.ts";
+import type { ClusterState, Lineage } from "../cluster/state.ts";
+import type { MemberProcessOptions } from "../host/member-options.ts";
+import { asMember, hostsOf, type Membership, storeOnce } from "../host/members/membership.ts";
+import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
+import { restoreGroup } from "../store/recover.ts";
+import { newId } from "../system/system-random.ts";
+import { readBackup } from "./recover-command.ts";
+
+/** @throws {Error} if it is damaged, or of a later release. */
+export function stateIn(dataDir: string, snapshot: Uint8Array): ClusterState | null {
+  return asFile(dataDir, snapshot, readBackup);
+}
+
+/** The file has the CA's key, so it lies only in the member's own directory, and only for a moment. */
+function asFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
+  const file = join(dataDir, "from-backup.state");
+  try {
+    writeFileSync(file, snapshot, { mode: 0o600 });
+    return read(file);
+  } finally {
+    rmSync(file, { force: true });
+  }
+}
+
+export interface LostState {
+  readonly snapshot: Uint8Array;
+  readonly state: ClusterState;
+  /** What the lost cluster's data went through after the backup, by the archive. */
+  readonly history: Lineage;
+  /** The newest epoch that this host's supervisor knows. */
+  readonly promisedEpoch: number;
+  /** The operator says that it is no drill. */
+  readonly isConfirmed: boolean;
+  readonly isDrill: boolean;
+}
+
+/** Writes nothing. @throws {Error} with the reason. */
+export async function membershipFrom(
+  { config, clock, log }: MemberProcessOptions,
+  { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostState,
+): Promise<Membership<null>> {
+  const [clusterId, memberId, wallMs] = [newId() as ClusterId, newId() as MemberId, clock.wallMs()];
+  const newcomer = { member: { ...asMember(config, memberId), data: "ready" as const }, history };
+  const former = isConfirmed ? { isConfirmed } : {};
+  const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
+  const commands: Command[] = [];
+  let state = before;
+  const take = (change: Change): void => {
+    const command: Command = { id: newId(), atMs: wallMs, by: "local", change };
+    const { state: after, outcome, error } = apply(state, command);
+    if (error !== undefined) throw error;
+    if (!outcome.ok || after === null) throw new Error(`the backup's state refuses '${command.change.kind}'`);
+    state = after;
+    commands.push(command);
+  };
+  recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(take);
+  keepingCatalog(state).forEach(take);
+  const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
+  const subject = { memberId, name: config.name, hosts: hostsOf(config), clusterId };
+  const signed = await signMember(state.authority, csrPem, subject, wallMs);
+  if (!signed.ok) throw new Error(signed.error);
+  const tls = { caPem: state.authority.certificatePem, certificatePem: signed.value, privateKeyPem };
+  const followUp = () => commands.map((command) => encodeCommand(command));
+  const store = () =>
+    storeOnce(config, memberId, tls, (databasePath) => {
+      asFile(config.dataDir, snapshot, (snapshotPath) =>
+        restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: { apply } }),
+      );
+      log.info("member.formed", { clusterId, memberId, clusterName: state.name });
+    });
+  return { memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 1, told: null, store };
+}
+
+/** The WAL may have newer passwords than the declarations, or a database that they drop. So differences are only reported. */
+function keepingCatalog({ spec: { declared }, generation }: ClusterState): readonly Change[] {
+  if (countDeclared(declared ?? null) === 0) return [];
+  return [
+    { kind: "declare", generation, changes: { drift: "report" } },
+    { kind: "note-declared", revision: generation + 1 },
+  ];
+}

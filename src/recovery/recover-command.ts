@@ -1,0 +1,297 @@
+/** `guacamole recover`: what the offline tools do to a stopped member's data directory. */
+
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type {
+  Inspection,
+  MemberPlace,
+  NewGroup,
+  NewGroupPlan,
+  NewGroupRequest,
+  RestoreRequest,
+} from "../cli/members/recover-ports.ts";
+import { apply } from "../cluster/apply.ts";
+import type { Command } from "../cluster/command.ts";
+import { encodeCommand } from "../cluster/command-codec.ts";
+import { commonNameOf } from "../cluster/identity/common-name.ts";
+import { recoveryChanges } from "../cluster/members/recover-group.ts";
+import { delayOf } from "../cluster/replication/delays.ts";
+import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
+import { liftReplacement } from "../consensus/removal-note.ts";
+import { alone, attempt } from "../host/data-lock.ts";
+import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
+import { storePaths } from "../store/marker.ts";
+import { writeMemberTls } from "../store/member-files.ts";
+import { inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
+import { systemClock } from "../system/system-clock.ts";
+import { newId } from "../system/system-random.ts";
+import { planOf } from "./recovery-plan.ts";
+import { lookAtSurvivor, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
+
+const RULES = { apply };
+
+/** Reads and checks everything, changes nothing. */
+export async function inspect(place: MemberPlace): Promise<Result<Inspection, string>> {
+  const { dataDir } = place;
+  return attempt(() => {
+    const { database } = storePaths(dataDir);
+    const { identity, state, hard, last, floor, applied, config, flaws } = inspectStore(database);
+    if (identity === null) return err(whyUnreadable(database, flaws));
+    const names = (ids: readonly MemberId[]) =>
+      ids.map((id) => (state === null ? id : memberName(state, id))).sort();
+    const reign = state?.reign ?? null;
+    // The data may be of an entry that is not applied yet, as after a major upgrade.
+    const latest =
+      state === null || flaws.length > 0 ? state : withWholeLog(database, newId() as ClusterId).state;
+    return ok({
+      dataDir,
+      clusterId: identity.clusterId,
+      clusterName: state?.name ?? "",
+      recoveryEpoch: identity.recoveryEpoch,
+      memberId: identity.memberId,
+      memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
+      ...(latest === null ? {} : commitsOf(place, latest, identity.memberId)),
+      term: hard?.term ?? 0,
+      lastTerm: last?.term ?? 0,
+      lastIndex: last?.index ?? 0,
+      commitIndex: hard?.commit ?? 0,
+      appliedIndex: applied ?? 0,
+      floorIndex: floor?.index ?? 0,
+      voters: names(config?.config.voters ?? []),
+      learners: names(config?.config.learners ?? []),
+      members: names(state?.members.map(({ id }) => id) ?? []),
+      primary: state === null || reign === null ? null : memberName(state, reign.primaryId),
+      epoch: reign?.epoch ?? null,
+      featureLevel: state === null ? 0 : state.featureLevel,
+      flaws,
+    });
+  });
+}
+
+/** What a member's PostgreSQL has, compared with that of others. */
+function commitsOf(
+  place: MemberPlace,
+  state: ClusterState,
+  id: MemberId,
+): Pick<Inspection, "lacks" | "wal" | "whyNoWal"> {
+  const member = memberById(state, id);
+  if (member?.kind === "witness") return { lacks: "witness" };
+  const data = lookAtSurvivor(place, identifierOn(state, id));
+  if (data?.problem != null) return { lacks: "data", whyNoWal: data.problem };
+  const isDelayed = member !== undefined && delayOf(state.spec, member.name) !== null;
+  const wal =
+    data === null
+      ? err("PostgreSQL's data was not found: name the member's guacamole.toml with --config")
+      : walOfSurvivor(data, state);
+  return {
+    ...(isDelayed ? { lacks: "delayed" } : {}),
+    ...(wal.ok ? { wal: wal.value } : { whyNoWal: wal.error }),
+  };
+}
+
+/** The standby that is the way back from a major upgrade has the data from before it. */
+function identifierOn(state: ClusterState, id: MemberId): string | null {
+  return (state.wayBack?.memberId === id ? state.wayBack : state).systemIdentifier;
+}
+
+export function whyUnreadable(database: string, flaws: readonly string[]): string {
+  return flaws.length === 0
+    ? `${database} belongs to no member: name the data-dir of a member that has joined a cluster`
+    : `${database} cannot be read: ${flaws.join("; ")}`;
+}
+
+/** What `forceNewGroup` would make, tried on a copy. */
+export async function plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>> {
+  return attempt(() => {
+    const tried = tryRecovery(request, newId() as ClusterId);
+    return tried.ok ? ok(tried.value.plan) : tried;
+  });
+}
+
+/** Makes the stopped member of this directory a group of its own. */
+export async function forceNewGroup(
+  request: NewGroupRequest,
+  onChange?: () => void,
+): Promise<Result<NewGroup, string>> {
+  return alone(request.dataDir, async () => {
+    const clusterId = newId() as ClusterId;
+    const tried = tryRecovery(request, clusterId);
+    if (!tried.ok) return tried;
+    const { plan: planned, state, memberId, entries } = tried.value;
+    // Before the identity changes, as when a member joins: whoever is somebody can prove it.
+    const certified = await certify(request.dataDir, state, memberId, clusterId);
+    if (!certified.ok) return certified;
+    onChange?.();
+    const databasePath = storePaths(request.dataDir).database;
+    recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
+    liftReplacement(databasePath);
+    return ok({ ...planned, newClusterId: clusterId });
+  });
+}
+
+/** Makes an empty directory a group of its own, from a backup. */
+export async function restore(
+  request: RestoreRequest,
+  onChange?: () => void,
+): Promise<Result<NewGroup, string>> {
+  return alone(request.dataDir, async () => {
+    const { database, marker } = storePaths(request.dataDir);
+    if (existsSync(database) || existsSync(marker)) {
+      return err(`${request.dataDir} already has data: name an empty directory, or recover from that data`);
+    }
+    const backedUp = readBackup(request.file);
+    if (backedUp === null) return err(`${request.file} has no cluster state: use another backup`);
+    const member = memberByName(backedUp, request.memberName);
+    if (member === undefined) {
+      const names = backedUp.members.map(({ name }) => name).join(", ");
+      return err(`the backup has no member '${request.memberName}': its members are ${names}`);
+    }
+    const clusterId = newId() as ClusterId;
+    const tried = recoveryOf(backedUp, request, member.id, clusterId);
+    if (!tried.ok) return tried;
+    const { state, entries, data } = tried.value;
+    const certified = await certify(request.dataDir, state, member.id, clusterId);
+    if (!certified.ok) return certified;
+    onChange?.();
+    const restored = restoreGroup({
+      snapshotPath: request.file,
+      databasePath: database,
+      clusterId,
+      memberId: member.id,
+      followUp: () => entries,
+      rules: RULES,
+    });
+    const planned = planOf({
+      before: backedUp,
+      after: state,
+      data,
+      memberId: member.id,
+      last: restored.lastBefore,
+      adoptedCount: 0,
+    });
+    return ok({ ...planned, newClusterId: clusterId });
+  });
+}
+
+/** What a recovery comes to. */
+interface Recovery {
+  readonly state: ClusterState;
+  /** The first entries of the new group. */
+  readonly entries: readonly Uint8Array[];
+  /** Null: it was not found. */
+  readonly data: SurvivingData | null;
+}
+
+interface Tried extends Recovery {
+  readonly plan: NewGroupPlan;
+  readonly memberId: MemberId;
+}
+
+/** On a copy: all entries are applied, also those that were not known to be committed. */
+function withWholeLog(databasePath: string, clusterId: ClusterId) {
+  return recoverGroup({ databasePath, clusterId, followUp: () => [], rules: RULES, isDryRun: true });
+}
+
+function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tried, string> {
+  const { database } = storePaths(request.dataDir);
+  const { identity, flaws } = inspectStore(database);
+  if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
+  const { memberId } = identity;
+  const { state: before, lastBefore: last, adoptedCount } = withWholeLog(database, clusterId);
+  if (before === null) return err(`${database} has no cluster state to continue with`);
+  const tried = recoveryOf(before, request, memberId, clusterId, { logIndex: last.index });
+  if (!tried.ok) return tried;
+  const { state: after, data } = tried.value;
+  return ok({
+    ...tried.value,
+    memberId,
+    plan: planOf({ before, after, data, memberId, last, adoptedCount }),
+  });
+}
+
+/** A refusal is found out before anything is written. */
+function recoveryOf(
+  before: ClusterState,
+  request: NewGroupRequest,
+  memberId: MemberId,
+  clusterId: ClusterId,
+  former: { readonly logIndex?: LogIndex } = {},
+): Result<Recovery, string> {
+  const { makePrimary } = request;
+  const data = lookAtSurvivor(request, identifierOn(before, memberId));
+  const atMs = systemClock.wallMs();
+  const promisedEpoch = data?.promises.newestEpoch ?? 0;
+  const changes = recoveryChanges(before, {
+    clusterId,
+    memberId,
+    makePrimary,
+    wallMs: atMs,
+    promisedEpoch,
+    former,
+  });
+  const commands = changes.map((change): Command => ({ id: newId(), atMs, by: "offline", change }));
+  let state = before;
+  for (const command of commands) {
+    const { state: after, outcome, error } = apply(state, command);
+    if (error !== undefined) throw error;
+    if (!outcome.ok && (outcome.code === "following" || outcome.code === "site-ceded"))
+      return err(
+        "a primary elsewhere may accept writes. Nothing was changed. Recover without --make-primary, start guacamole, and run 'guacamole site promote', which says what would be lost",
+      );
+    if (!outcome.ok || after === null)
+      return err("this member cannot become primary: it has no PostgreSQL, or there was no primary yet");
+    state = after;
+  }
+  if (makePrimary && data?.problem != null) {
+    return err(
+      `this member cannot become primary: ${data.problem}. Nothing was changed. Recover on another host. Or restore a backup of PostgreSQL's data here, run this command again, start guacamole, and run 'guacamole restore adopt NAME'`,
+    );
+  }
+  return ok({ state, entries: commands.map((command) => encodeCommand(command)), data });
+}
+
+/** What a backup holds, read through a store of its own that is gone afterwards. */
+export function readBackup(file: string): ClusterState | null {
+  const directory = mkdtempSync(join(tmpdir(), "guacamole-restore-"));
+  try {
+    const { state } = restoreGroup({
+      snapshotPath: file,
+      databasePath: storePaths(directory).database,
+      clusterId: newId() as ClusterId,
+      memberId: newId() as MemberId,
+      followUp: () => [],
+      rules: RULES,
+    });
+    return state;
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/** A certificate of the new cluster, by the authority that is part of what is agreed. */
+async function certify(
+  dataDir: string,
+  state: ClusterState,
+  memberId: MemberId,
+  clusterId: ClusterId,
+): Promise<Result<null, string>> {
+  const member = memberById(state, memberId);
+  if (member === undefined) return err("this member is not in its own cluster state");
+  const key = await createKeyAndRequest(commonNameOf(memberId));
+  const hosts = [member.apiAddress, member.peerAddress, member.postgresAddress].map((address) =>
+    address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1"),
+  );
+  const subject = { memberId, name: member.name, hosts: [...new Set(hosts)], clusterId };
+  const signed = await signMember(state.authority, key.csrPem, subject, systemClock.wallMs());
+  if (!signed.ok) return signed;
+  writeMemberTls(dataDir, {
+    caPem: state.authority.certificatePem,
+    certificatePem: signed.value,
+    privateKeyPem: key.privateKeyPem,
+    revocationsPem: null,
+  });
+  return ok(null);
+}

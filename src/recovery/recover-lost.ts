@@ -1,0 +1,246 @@
+/** The first half of a new cluster from a backup: everything before this host belongs to it. A failure leaves the host empty. */
+import { posix } from "node:path";
+import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
+import { openState } from "../api/backup/sealed-state.ts";
+import { defined } from "../base/assert.ts";
+import type { TimelineId } from "../base/ids.ts";
+import { messageOf } from "../base/message-of.ts";
+import {
+  directoryCommands,
+  directoryInCommand,
+  toolFor,
+  withArchiveOf,
+  withoutMajor,
+} from "../cluster/backup/archive-setting.ts";
+import { restoreSourceOf } from "../cluster/backup/backup.ts";
+import { toolFields } from "../cluster/backup/backup-tool.ts";
+import { highestTimeline } from "../cluster/backup/histories.ts";
+import type { RestoreReport } from "../cluster/backup/restore.ts";
+import type { Aim } from "../cluster/backup/restore-plan.ts";
+import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
+import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
+import type { ClusterSpec } from "../cluster/spec/spec.ts";
+import type { ClusterState } from "../cluster/state.ts";
+import { linkSupervisor, supervisorStart } from "../host/local-postgres.ts";
+import type { MemberProcessOptions } from "../host/member-options.ts";
+import type { Membership } from "../host/members/membership.ts";
+import type { SupervisorLink } from "../host/supervisor-link.ts";
+import type { MessageKind } from "../supervisor/socket/messages.ts";
+import type { RequestOfKind } from "../supervisor/socket/protocol.ts";
+import { chooseLostBackup } from "./choose-lost-backup.ts";
+import { stillArchives } from "./describe-new-cluster.ts";
+import { membershipFrom, stateIn } from "./lost-state.ts";
+import { signsOfLife } from "./old-members.ts";
+
+const POLL_MS = 200;
+
+/** The recovery cannot go on. */
+export class NotRecovered extends Error {
+  readonly hint: string | null;
+  /** What a command has printed. It may contain a key, so it is not logged. */
+  readonly output: string;
+
+  constructor(message: string, hint: string | null = null, output = "") {
+    super(message);
+    this.hint = hint;
+    this.output = output;
+  }
+}
+
+export interface LostRequest {
+  readonly body: FromBackupBody;
+  readonly aim: Aim;
+  readonly onProgress: (clause: string) => void;
+  /** Resolves with the request that answers. Null: nobody can be asked. */
+  readonly ask: ((question: string) => Promise<FromBackupBody>) | null;
+}
+
+/** @throws {NotRecovered} if the supervisor refuses. */
+export async function askSupervisor<Kind extends MessageKind>(
+  supervisor: SupervisorLink,
+  request: RequestOfKind<Kind>,
+) {
+  const answer = await supervisor.request<Kind>(request);
+  if (!answer.ok) throw new NotRecovered(`${answer.message}.`);
+  return answer;
+}
+
+/** Recovers the backup beside the place of the data. @throws {Error} */
+export async function recoverLost(
+  options: MemberProcessOptions,
+  request: LostRequest,
+): Promise<Membership<null>> {
+  const { postgres } = options.config;
+  const tool = namedTool(options.config);
+  if (postgres === null || tool === null)
+    throw new NotRecovered(
+      "This host's guacamole.toml does not say where the backups are.",
+      "It needs [postgres] with backup-dir, or [backup] with tool and stanza, for the place that the lost cluster used. Then restart guacamole.",
+    );
+  const supervisor = linkSupervisor(options, postgres, supervisorStart(options, postgres));
+  const ask = <Kind extends MessageKind>(question: RequestOfKind<Kind>) =>
+    askSupervisor<Kind>(supervisor, question);
+  try {
+    await supervisor.connectAsStranger();
+    const { look, restore: earlier } = await ask({ kind: "describe-restore", isPatient: true });
+    const found = look.dataDirectory.kind === "absent" ? keptBy(earlier) : postgres.dataDir;
+    if (found !== null)
+      throw new NotRecovered(
+        `${found} is not empty.`,
+        "Use a host without PostgreSQL's data, or move that directory away.",
+      );
+    const { backups: report } = await ask({
+      kind: "list-backups",
+      ...toolFields(tool),
+      isPatient: true,
+    });
+    const chosen = chooseLostBackup(report, request.body, request.aim);
+    if (!chosen.ok) throw new NotRecovered(chosen.error);
+    const { backup, key } = chosen.value;
+    const { kind, value, atMs } = request.aim;
+    // What an interrupted run has left.
+    await ask({ kind: "forget-restore" });
+    await ask({
+      kind: "begin-restore",
+      restore: {
+        target: { kind, value },
+        source: restoreSourceOf(report, backup),
+        restoreCommand: "",
+        loneBackup: backup.name,
+        ...(request.body.skipVerify === true ? { skipsVerify: true } : {}),
+        ...(atMs === undefined ? {} : { atMs }),
+        ...(request.body.acceptShorter === true ? { acceptsShorter: true } : {}),
+      },
+    });
+    const recovered = await recoverBegun(options, supervisor, request, key).catch(async (error: unknown) => {
+      await ask({ kind: "forget-restore" }).catch((why: unknown) =>
+        options.log.warn("recover.copy-not-removed", { why: messageOf(why) }),
+      );
+      throw error;
+    });
+    return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
+  } finally {
+    supervisor.close();
+  }
+}
+
+/** The spec, which may name the stanza, lies in the backups. */
+function namedTool({ postgres }: MemberProcessOptions["config"]) {
+  return toolFor(postgres?.backupTool ?? null, "");
+}
+
+/** Data that another kind of restore has on this host, and that may be the only copy of something. */
+function keptBy(report: RestoreReport | null): string | null {
+  return report?.keptIn ?? (report?.lone === undefined ? report?.copyIn : undefined) ?? null;
+}
+
+async function recoverBegun(
+  options: MemberProcessOptions,
+  supervisor: SupervisorLink,
+  { body, onProgress, ask }: LostRequest,
+  key: string,
+) {
+  const { config, clock } = options;
+  const follow = async <T>(look: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
+    while (true) {
+      const { restore } = await askSupervisor(supervisor, {
+        kind: "describe-restore",
+        withOutput: true,
+        isPatient: true,
+      });
+      if (restore == null || restore.phase === "failed")
+        throw new NotRecovered(
+          `The backup could not be recovered: ${restore?.problem ?? "it was removed"}.`,
+          null,
+          restore?.output,
+        );
+      const seen = await look(restore);
+      if (seen !== null) return seen;
+      onProgress(`${restore.phase} ${restore.lone?.backup}: ${restore.progress}`);
+      await clock.sleep(POLL_MS);
+    }
+  };
+  const sealed = await follow(
+    async () => (await askSupervisor(supervisor, { kind: "read-sealed-state" })).sealedState,
+  );
+  const opened = await openState(sealed, key);
+  if (!opened.ok)
+    throw new NotRecovered(
+      `The cluster state in the backup is damaged: ${opened.error}.`,
+      "Name another backup with --backup.",
+    );
+  const { snapshot, sealedAtMs: stateAtMs } = opened.value;
+  const state = requireUsable(options, stateIn(config.dataDir, snapshot));
+  const restoreCommand = restoreCommandFor(state.spec, body);
+  if (restoreCommand === "")
+    throw new NotRecovered(
+      "The spec in the backup has no restore_command, so the WAL after the backup cannot be fetched.",
+      "Name the archive with --archive-dir or --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
+    );
+  onProgress("checking whether any former member is still running");
+  await requireLost(state, body);
+  const plan = {
+    tool: withArchiveOf(
+      defined(namedTool(config) ?? undefined, "the backup was listed with it"),
+      restoreCommand,
+    ),
+    restoreCommand,
+    stateAtMs,
+    parameters: state.spec.postgres?.parameters?.cluster ?? {},
+    systemIdentifier: state.systemIdentifier ?? "",
+    takenTimeline: highestTimeline(state),
+    ...(body.timeline === undefined ? {} : { timeline: body.timeline as TimelineId }),
+    ...(body.drill === true ? ({ isDrill: true } as const) : {}),
+  };
+  await askSupervisor(supervisor, { kind: "recover-lone", plan });
+  const { history, newWal } = await follow(async ({ lone }) => lone?.found ?? null);
+  // Hours may have passed.
+  await requireLost(state, body);
+  const isAsked = newWal !== undefined && body.drill !== true && ask !== null;
+  const { drill, confirm } = isAsked ? await ask(stillArchives(newWal)) : body;
+  return { snapshot, state, history, isDrill: drill === true, isConfirmed: confirm === true };
+}
+
+/** Fetches the WAL for this recovery. Empty: nothing does. */
+export function restoreCommandFor(
+  spec: ClusterSpec,
+  { restoreCommand, archiveDirectory }: FromBackupBody,
+): string {
+  if (archiveDirectory === undefined) return restoreCommand ?? restoreCommandOf(spec);
+  // After a major upgrade the WAL is in a directory inside the one of the setting.
+  const former = directoryInCommand(restoreCommandOf(spec)) ?? "";
+  const inside = former.slice(withoutMajor(former).length);
+  return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${inside}`).restore_command;
+}
+
+function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
+  if (state?.reign == null)
+    throw new NotRecovered(
+      "The cluster state in the backup is from before PostgreSQL was initialized.",
+      "Name another backup with --backup.",
+    );
+  if (state.featureLevel > FEATURE_LEVEL)
+    throw new NotRecovered(
+      `The backup is from a later release of guacamole than ${version}.`,
+      "Install the release that the lost hosts ran.",
+    );
+  const wanted = config.founding?.clusterName ?? state.name;
+  if (wanted === state.name) return state;
+  throw new NotRecovered(
+    `The backup is of the cluster '${state.name}', but this host is configured for '${wanted}'.`,
+    "Correct [cluster] name in guacamole.toml on all hosts, or name another backup with --backup.",
+  );
+}
+
+async function requireLost(
+  state: ClusterState,
+  { ignoredAddresses = [], drill }: FromBackupBody,
+): Promise<void> {
+  if (drill === true) return;
+  const signs = await signsOfLife(state, ignoredAddresses);
+  if (signs.length === 0) return;
+  throw new NotRecovered(
+    `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to the same archive.`,
+    "To practise while the cluster is running, add --drill. A surviving member has newer data than the backup: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
+  );
+}

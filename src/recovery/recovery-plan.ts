@@ -1,0 +1,103 @@
+/** The consequences of a recovery in sentences: what is kept, what is lost, and what is left to do. Pure. */
+import { formatDuration } from "../base/duration.ts";
+import type { MemberId } from "../base/ids.ts";
+import type { NewGroupPlan } from "../cli/members/recover-ports.ts";
+import { delayOf } from "../cluster/replication/delays.ts";
+import { type ClusterState, memberById, memberName } from "../cluster/state.ts";
+import type { EntryId } from "../raft/engine/message.ts";
+import type { SurvivingData } from "./surviving-data.ts";
+
+export interface Recovery {
+  readonly before: ClusterState;
+  readonly after: ClusterState;
+  /** Null: nobody has looked at it. */
+  readonly data: SurvivingData | null;
+  readonly memberId: MemberId;
+  /** The newest entry of the old cluster. */
+  readonly last: EntryId;
+  /** How many entries at the end were not known to be committed. */
+  readonly adoptedCount: number;
+}
+
+export function planOf({ before, after, data, memberId, last, adoptedCount }: Recovery): NewGroupPlan {
+  const name = memberName(before, memberId);
+  const lost = before.members.filter(({ id }) => id !== memberId).map((each) => each.name);
+  const adopted =
+    adoptedCount === 0
+      ? ""
+      : `, including ${adoptedCount} ${adoptedCount === 1 ? "entry" : "entries"} that may not have been committed`;
+  const delay = delayOf(before.spec, name);
+  const { wayBack } = before;
+  const isTagged = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
+  return {
+    memberName: name,
+    clusterName: before.name,
+    clusterId: before.clusterId,
+    kept: [
+      `the cluster state up to entry ${last.index} of term ${last.term}${adopted}`,
+      "the certificate authority, the API tokens, the settings",
+      postgresOf(after, data, name),
+      ...(after.link?.other == null
+        ? []
+        : [
+            `the link to the site ${after.link.other.name}. If that site has taken over since this state, this site is demoted as soon as it finds out`,
+          ]),
+    ],
+    dropped: [
+      ...lost.map((each) => `${each} is removed, and its id can never be used again`),
+      "the cluster's id: the new cluster has another one, and tells members of the old cluster to stop",
+      "join tokens, and running operations",
+      ...(delay === null
+        ? []
+        : [
+            `if it becomes primary, the commits of the last ${formatDuration(delay.ms)} or more: ${name} is a delayed standby. Recover on another host, or restore from the archive afterwards`,
+          ]),
+      ...(wayBack?.memberId === memberId
+        ? [
+            `the rollback to PostgreSQL ${wayBack.from}, and every commit since the upgrade: ${name} still has the data from before the upgrade, and upgrades that data to PostgreSQL ${wayBack.to}`,
+          ]
+        : []),
+      ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
+      ...(before.featureLevel === after.featureLevel
+        ? []
+        : ["the option to downgrade guacamole: the recovery finishes the upgrade to this release"]),
+    ],
+    elsewhere: lost.flatMap((each) => {
+      const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
+      const stop = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before 0.5.0. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
+      return isPrimary
+        ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stop]
+        : [stop];
+    }),
+  };
+}
+
+function postgresOf(
+  { reign, following, link }: ClusterState,
+  data: SurvivingData | null,
+  name: string,
+): string {
+  if (following?.ending === null)
+    return `PostgreSQL on ${name}, as a standby of the remote primary. 'guacamole site promote' makes it primary`;
+  if (following != null)
+    return `PostgreSQL on ${name} as primary, if it has the WAL that the running promotion needs`;
+  if (link?.own.offer != null)
+    return `PostgreSQL on ${name}, as a standby until the other site has answered the site switchover. 'guacamole site promote' promotes it without that answer`;
+  if (reign === null) return "PostgreSQL has no primary yet";
+  if (data?.problem != null)
+    return `no usable PostgreSQL on ${name}, so there will be no primary: ${data.problem}`;
+  const standby = (why: string) =>
+    `PostgreSQL on ${name}, as a standby, because ${why}. --make-primary promotes it; commits that it has not received are lost`;
+  if (reign.isAbandoned) return standby("another member was primary or a failover was running");
+  const { knownEpoch } = reign;
+  const primary = `PostgreSQL on ${name} as primary`;
+  const how =
+    "If it runs as primary, it is not restarted. Commits wait for no standby; those that it has not received are lost";
+  if (data === null) {
+    const unless = knownEpoch === undefined ? "" : " and it has followed no other primary since";
+    return `${primary}, if its data is complete${unless} (not checked: that needs --config with the member's valid file). ${how}`;
+  }
+  return knownEpoch !== undefined && data.promises.walEpoch > knownEpoch
+    ? standby("the primary has changed since this state (if it is running as primary now, it stays primary)")
+    : `${primary}. ${how}`;
+}

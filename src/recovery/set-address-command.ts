@@ -1,0 +1,72 @@
+/** `guacamole recover set-address`: tells a stopped member where the others are, after all hosts have moved at once. */
+import type { MemberId } from "../base/ids.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type { MovedMember, SetAddressRequest } from "../cli/members/recover-ports.ts";
+import { type ClusterState, memberByName } from "../cluster/state.ts";
+import { formatHostPort, parseHostPort } from "../config/host-port.ts";
+import { alone } from "../host/data-lock.ts";
+import { type KnownPeer, keepPeers } from "../store/identity.ts";
+import { storePaths } from "../store/marker.ts";
+import { inspectStore } from "../store/recover.ts";
+import { whyUnreadable } from "./recover-command.ts";
+
+/** Once they have found each other, each one reports its addresses itself, and what was said here is over. */
+export async function setAddresses({
+  dataDir,
+  addresses,
+}: SetAddressRequest): Promise<Result<readonly MovedMember[], string>> {
+  return alone(dataDir, async () => {
+    const { database } = storePaths(dataDir);
+    const { identity, state, flaws } = inspectStore(database);
+    if (identity === null || state === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
+    const read = readMoves(state, identity.memberId, addresses);
+    if (!read.ok) return read;
+    const { moved, unknown } = read.value;
+    keepPeers(
+      database,
+      moved.map(({ id, address, insteadOf }) => ({ id, address, insteadOf })),
+    );
+    return ok([
+      ...moved.map(({ name, address, insteadOf }) => ({ name, address, insteadOf })),
+      ...unknown.map((name) => ({ name, address: null, insteadOf: null })),
+    ]);
+  });
+}
+
+interface Moves {
+  readonly moved: readonly (KnownPeer & { readonly name: string; readonly insteadOf: string })[];
+  /** One line is for every host, and some may not have learnt yet who joined last. */
+  readonly unknown: readonly string[];
+}
+
+/** What `NAME=ADDRESS` says about the other members. The error is for whoever wrote it. */
+export function readMoves(
+  state: ClusterState,
+  selfId: MemberId,
+  addresses: ReadonlyMap<string, string>,
+): Result<Moves, string> {
+  const moved: Moves["moved"][number][] = [];
+  const unknown = [...addresses.keys()].filter((name) => memberByName(state, name) === undefined);
+  if (unknown.length > 0 && unknown.length === addresses.size) {
+    const names = state.members.map((each) => each.name).join(", ");
+    return err(`there is no member '${unknown.join("' or '")}': the members are ${names}`);
+  }
+  for (const [name, text] of addresses) {
+    const member = memberByName(state, name);
+    if (member === undefined) continue;
+    const address = completed(text, member.peerAddress);
+    if (address === null)
+      return err(`'${text}' is not an address: write ${name}=10.0.0.1 or ${name}=10.0.0.1:8009`);
+    // The same line is good for every host: each knows its own address from its file.
+    if (member.id !== selfId) moved.push({ id: member.id, name, address, insteadOf: member.peerAddress });
+  }
+  return ok({ moved, unknown });
+}
+
+/** Without a port: the one that the member had. */
+function completed(text: string, known: string): string | null {
+  const port = known.slice(known.lastIndexOf(":") + 1);
+  const bare = text.includes(":") && !text.startsWith("[") && text.split(":").length > 2 ? `[${text}]` : text;
+  const parsed = parseHostPort(text) ?? parseHostPort(`${bare}:${port}`);
+  return parsed === null ? null : formatHostPort(parsed);
+}

@@ -1,0 +1,91 @@
+/** What a recovery finds of PostgreSQL on this host. It only reads files: no supervisor needs to run. */
+import { existsSync, readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { EPOCH_ZERO } from "../base/ids.ts";
+import { messageOf } from "../base/message-of.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type { MemberPlace, SurvivingWal } from "../cli/members/recover-ports.ts";
+import { epochOfTimeline } from "../cluster/failover/timelines.ts";
+import type { FencingState } from "../cluster/observation.ts";
+import type { ClusterState } from "../cluster/state.ts";
+import { loadMemberConfig } from "../config/config-file.ts";
+import { identifierOf, isStandby, majorOfData } from "../postgres/data-directory.ts";
+import { readAncestors } from "../postgres/wal/timeline-history.ts";
+import { endOfWal } from "../postgres/wal/wal-end.ts";
+import { INITIAL_FENCING_STATE, parseFencingState } from "../supervisor/failover/fencing-state.ts";
+import { defaultSocketPath, type StatePaths, statePaths } from "../supervisor/state-directory.ts";
+import { allPostgresIn, directoryId } from "../system/own-processes.ts";
+
+export interface SurvivingData {
+  /** Why it cannot be primary, as a clause. Null: nothing shows that. */
+  readonly problem: string | null;
+  readonly promises: FencingState;
+  readonly paths: StatePaths;
+}
+
+/** Null: no configuration says where the data of this member is, or it cannot be seen from here. */
+export function lookAtSurvivor(
+  { dataDir, configPath }: MemberPlace,
+  systemIdentifier: string | null,
+): SurvivingData | null {
+  const config = loadMemberConfig(configPath ?? null, process.env);
+  if (!config.ok || resolve(config.value.dataDir) !== resolve(dataDir)) return null;
+  const { postgres, supervisorSocket } = config.value;
+  if (postgres === null) return null;
+  const paths = statePaths(postgres.dataDir);
+  // In a pod only the supervisor's container may have the volume.
+  if (supervisorSocket !== defaultSocketPath(postgres.dataDir) && !existsSync(paths.stateDirectory))
+    return null;
+  const { promisesFile } = paths;
+  try {
+    const promises = existsSync(promisesFile)
+      ? parseFencingState(readFileSync(promisesFile, "utf8"), promisesFile)
+      : INITIAL_FENCING_STATE;
+    return { problem: whyUnusable(paths, systemIdentifier), promises, paths };
+  } catch (error) {
+    return { problem: messageOf(error), promises: INITIAL_FENCING_STATE, paths };
+  }
+}
+
+/** With the epoch that wrote it, since two timelines can have the same number. The error is a clause. */
+export function walOfSurvivor(
+  { paths, promises }: SurvivingData,
+  { reign }: ClusterState,
+): Result<SurvivingWal, string> {
+  const { dataDirectory } = paths;
+  if (existsSync(paths.cloneMarkFile)) return err("a clone is about to replace its data");
+  if (promises.walEpoch === EPOCH_ZERO) return err(`${paths.promisesFile} has no record of its WAL`);
+  try {
+    const end = endOfWal(join(dataDirectory, "pg_wal"));
+    if (end === null) return err(`${dataDirectory} has no WAL`);
+    const directory = directoryId(dataDirectory);
+    const isWriting = !isStandby(dataDirectory) && directory !== null && allPostgresIn(directory).length > 0;
+    const epoch = epochOfTimeline(promises, end.timeline);
+    const isForeign = reign?.epoch === epoch && end.timeline > (reign.lineage?.timeline ?? end.timeline);
+    return ok({ ...end, epoch, isWriting, isForeign, ancestors: readAncestors(dataDirectory, end.timeline) });
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string | null {
+  const { dataDirectory } = paths;
+  // A complete clone: the supervisor puts it in place at its start.
+  if (existsSync(paths.cloneMarkFile)) return null;
+  if (majorOfData(dataDirectory) === null)
+    return `${dataDirectory} has no PostgreSQL data that this user can read (is its volume mounted?)`;
+  if (!existsSync(join(dataDirectory, "pg_wal")))
+    return `${dataDirectory}/pg_wal is missing or a broken link (is its volume mounted?)`;
+  if (isHalfRewound(paths)) return `a rewind of ${dataDirectory} did not finish, so its data is inconsistent`;
+  if (identifierOf(dataDirectory) !== systemIdentifier)
+    return `${dataDirectory} does not have the system identifier of this cluster's data`;
+  return null;
+}
+
+/** The mark stays if somebody puts a backup in place of the data. Then the control file is another than the one that was kept with it. */
+function isHalfRewound({ rewindMarkFile, distrustedFile, dataDirectory }: StatePaths): boolean {
+  if (!existsSync(rewindMarkFile)) return false;
+  const controlFile = join(dataDirectory, "global", "pg_control");
+  if (!existsSync(distrustedFile) || !existsSync(controlFile)) return true;
+  return readFileSync(distrustedFile).equals(readFileSync(controlFile));
+}

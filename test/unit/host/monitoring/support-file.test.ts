@@ -1,0 +1,38 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
+import { shownConfig } from "../../../../src/host/monitoring/shown-config.ts";
+import { supportFile } from "../../../../src/host/monitoring/support-file.ts";
+import { readLogEnd } from "../../../../src/postgres/log-ends.ts";
+import { systemClock } from "../../../../src/system/system-clock.ts";
+import { wording } from "../../../support/wording/wording.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "support-file-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+test("a log's end reaches into the file before it, begins with a whole line, and follows no link", async () => {
+  const log = join(directory, "log");
+  writeFileSync(log, "three\n");
+  writeFileSync(`${log}.1`, "one\ntwo\n");
+  expect(await readLogEnd([log, `${log}.1`], 12)).toEqual({ text: "two\nthree\n", isCut: true });
+  symlinkSync(log, `${log}.link`);
+  await expect(readLogEnd([`${log}.link`], 12)).rejects.toThrow("ELOOP");
+});
+
+test("a long log keeps its end, and says so", async () => {
+  const text = `${"a line\n".repeat(200_000)}the last\n`;
+  const file = await supportFile("x.log", async () => ({ text }), [], systemClock);
+  expect(file.text.length).toBeLessThanOrEqual(FILE_BYTES_MAX);
+  expect(file.text).toEndWith("the last\n");
+  expect(file.note).toStartWith(wording("cut-to-its-last"));
+});
+
+test("the host's file shows only keys that are known to be harmless", () => {
+  const file = 'name = "m1" # a\nfuture = "b"\n[hooks]\non-event = "/bin/tell --key c"\n';
+  expect(shownConfig(file, { GUACAMOLE_CLUSTER_SECRET: "d", OTHER: "e" }).text).toBe(
+    'name = "m1"\nfuture = "***"\nhooks.on-event = "***"\n# GUACAMOLE_CLUSTER_SECRET = "***"\n',
+  );
+  expect(shownConfig("secret = hunter2", {}).text).toBe(wording("file-is-not-valid-toml", "line 1"));
+});
