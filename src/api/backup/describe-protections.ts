@@ -4,9 +4,9 @@ import { hasProtection, withArchivingOff } from "../../cluster/backup/protection
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, seenPrimary, statusOf } from "../../decision/cluster-snapshot.ts";
-import { PROTECTION_WORDS, whilePrimary } from "../http/announce-ends.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { Warning } from "../status/warning.ts";
+import { PROTECTION_WORDS, whilePrimary } from "./announce-ends.ts";
 import { checksOf } from "./describe-restorable.ts";
 
 /** The warning for a protection whose end nobody has confirmed. @param origin when and by whom. */

@@ -13,7 +13,6 @@ import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { lookUpFacts } from "../http/look-up-price.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describePrice } from "../http/price-document.ts";
 import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
@@ -26,6 +25,7 @@ import {
   FailoverRequestSchema,
   FailoverSchema,
 } from "./failover-documents.ts";
+import { lookUpFacts } from "./look-up-price.ts";
 import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 
 /** The history of the primary, what would happen if members were lost, and manual failovers. */

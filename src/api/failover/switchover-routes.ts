@@ -8,7 +8,6 @@ import { chooseTarget } from "../../decision/failover/choose-target.ts";
 import { ASKED_KINDS } from "../../decision/members/asked-change.ts";
 import { acceptedOperation, command, read } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
-import { lookUpPrice } from "../http/look-up-price.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { DRY_RUN, PriceSchema } from "../http/price-document.ts";
@@ -24,6 +23,7 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduled } from "../status/describe-cluster.ts";
+import { lookUpPrice } from "./look-up-price.ts";
 import { awaitTarget, unsuitable } from "./switchover-target.ts";
 
 /** Switchovers, now or scheduled. */

@@ -23,16 +23,12 @@ import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { AskedChange } from "../../decision/members/asked-change.ts";
 import type { Caller, Need } from "./access.ts";
-import { announceEnds } from "./announce-ends.ts";
-import { announcePublications } from "./announce-publications.ts";
-import { announcePutOut } from "./announce-put-out.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type Prepared } from "./change-spec.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
 import type { Group } from "./groups.ts";
 import { begunEarlier, type HostWork, runOnHost } from "./host-operation.ts";
-import { announceUnattended, beginPrice, lookUpPrice } from "./look-up-price.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
 import type { ApiPorts } from "./ports.ts";
 import type { PriceDocument } from "./price-document.ts";
@@ -98,9 +94,28 @@ export interface Reply {
   readonly headers: Record<string, string>;
 }
 
+/** What the subjects say of a change's consequences. The router supplies it, because this folder loads no subject. */
+export interface Impact {
+  lookUpPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): Promise<PriceDocument>;
+  beginPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): () => Promise<PriceDocument>;
+  /** Runs before the commit, and may refuse it. @param request is null for a dry run. */
+  announceChange(
+    ports: ApiPorts,
+    snapshot: ClusterSnapshot,
+    change: Change | null,
+    request: Request | null,
+  ): Promise<readonly string[]>;
+  announceUnattended(
+    ports: ApiPorts,
+    before: ClusterState,
+    after: ClusterSnapshot,
+  ): Promise<readonly string[]>;
+}
+
 /** A request that is authorized, and matches its schemas. */
 export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
   readonly ports: ApiPorts;
+  readonly impact: Impact;
   readonly caller: RequestCaller;
   readonly params: Static<TObject<P>>;
   readonly query: Static<TObject<Q>>;
@@ -229,7 +244,7 @@ export function command<
     route,
     takesKey: true,
     async handle(call: Call<P, Q, B>) {
-      const { ports } = call;
+      const { ports, impact } = call;
       const request = changeRequestFor(call, declared.repeatAs);
       const isDryRun = asksDryRun(declared, call);
       let price: (() => Promise<PriceDocument>) | null = null;
@@ -242,9 +257,9 @@ export function command<
           if (isDryRun) {
             const state = change === null ? before.state : await tryChange(ports, request, change);
             tried = { ...before.snapshot, state };
-            price = asked && (() => lookUpPrice(ports, before.snapshot, asked));
+            price = asked && (() => impact.lookUpPrice(ports, before.snapshot, asked));
           } else {
-            price = asked && beginPrice(ports, before.snapshot, asked);
+            price = asked && impact.beginPrice(ports, before.snapshot, asked);
             if (change !== null) await submit(ports, request, change);
           }
         }
@@ -322,18 +337,15 @@ export function specChange<
     route,
     takesKey: true,
     async handle(call: Call<P, Q, B>) {
-      const { ports, request, reply } = call;
+      const { ports, impact, request, reply } = call;
       const isDryRun = asksDryRun(declared, call);
       const memory = declared.memory?.(call) as Memory;
       let ends: readonly string[] = [];
       let before: ClusterState | undefined;
       const prepare = async (snapshot: ClusterSnapshot) => {
         const prepared = await declared.change(at(snapshot, call), memory);
-        const spec = prepared.change?.kind === "change-spec" ? prepared.change.spec : snapshot.state.spec;
         before = snapshot.state;
-        const putOut = await announcePutOut(ports, snapshot, prepared.change);
-        const ofPublications = await announcePublications(ports, snapshot, prepared.change);
-        ends = announceEnds(snapshot.state, spec, isDryRun ? null : request, putOut, ofPublications);
+        ends = await impact.announceChange(ports, snapshot, prepared.change, isDryRun ? null : request);
         return prepared;
       };
       const changed = await changeSpec(ports, changeRequestFor(call, declared.repeatAs), prepare, {
@@ -342,7 +354,7 @@ export function specChange<
       });
       reply.etag = etagOf(changed.snapshot.state);
       const { snapshot, tried = snapshot.state, result } = changed;
-      const prices = await announceUnattended(ports, before ?? tried, { ...snapshot, state: tried });
+      const prices = await impact.announceUnattended(ports, before ?? tried, { ...snapshot, state: tried });
       return withNotices(await declared.show(at(snapshot, call), result), [...ends, ...prices], reply);
     },
   };

@@ -1,6 +1,6 @@
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { curesFor, whoRefuses } from "../http/announce-publications.ts";
 import type { Warning } from "../status/warning.ts";
+import { curesFor, whoRefuses } from "./announce-publications.ts";
 
 /** One for each database whose published tables refuse UPDATE or DELETE, by the primary's last look. */
 export function describeStoppedWrites(snapshot: ClusterSnapshot): Warning[] {

@@ -6,8 +6,8 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
 import type { Origin } from "../http/access.ts";
 import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
-import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 import type { ShownCertificate } from "../identity/shown-certificate.ts";
+import { SPEC_BYTES_MAX } from "../spec/spec-size.ts";
 import { AwaitedPort, type PortClaim } from "./awaited-port.ts";
 import type { Api } from "./create-api.ts";
 

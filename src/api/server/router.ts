@@ -6,6 +6,7 @@ import type { Call, Endpoint, Reply } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, inSteps, toProblem } from "../http/problem.ts";
 import type { RequestCaller } from "../http/submit.ts";
+import { IMPACT } from "./impact.ts";
 import { explainInvalid, invalidRequest } from "./invalid-request.ts";
 import { splitRoute } from "./route-table.ts";
 
@@ -60,6 +61,7 @@ function appOf(
       const reply: Reply = { headers: {} };
       const call: Omit<Call, "onChange"> = {
         ports,
+        impact: IMPACT,
         caller: request.caller,
         request,
         params,

@@ -9,9 +9,9 @@ import { FRESH_TRIAL_MS, type HandoverNeeds, type Readiness } from "../../cluste
 import type { ClusterState, Reign } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Carriage, judgeCarriage } from "../../decision/site/copy-slots.ts";
+import { lookUpPrice } from "../failover/look-up-price.ts";
 import { askHook } from "../failover/switchover-routes.ts";
 import { operation, read } from "../http/endpoint.ts";
-import { lookUpPrice } from "../http/look-up-price.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { DRY_RUN } from "../http/price-document.ts";
 import { conflict, outcomeProblem } from "../http/problem.ts";

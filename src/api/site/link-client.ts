@@ -13,8 +13,8 @@ import {
 import type { Link } from "../../cluster/site/link.ts";
 import type { HandoverNeeds, Readiness, TrialAnswer, TrialQuestion } from "../../cluster/site/readiness.ts";
 import { http, type Route } from "../../system/http.ts";
-import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 import { anyMemberOf } from "../members/request-admission.ts";
+import { SPEC_BYTES_MAX } from "../spec/spec-size.ts";
 import { credentialOf } from "./link-credential.ts";
 import { SiteAnswerSchema } from "./link-documents.ts";
 

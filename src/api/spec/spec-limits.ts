@@ -9,8 +9,8 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import { type BodyLimits, BULK_LIMITS, maySendBulk, USUAL_LIMITS } from "../http/body-limits.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 import { describeSpec } from "./spec-body.ts";
+import { SPEC_BYTES_MAX } from "./spec-size.ts";
 
 /** The present spec can be spelled longer than it is shown: with defaults, with verifiers in place of masks, and indented. */
 const SPELLING = { bytes: 10, entries: 4 } as const;

@@ -14,7 +14,7 @@ import {
   parseAllDocuments,
   Scalar,
 } from "yaml";
-import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
+import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { DEPTH_MAX, TOO_DEEP } from "../../base/nesting.ts";
 import { hiddenCharacter } from "../../base/plain-text.ts";
 import { isRecord } from "../../base/records.ts";

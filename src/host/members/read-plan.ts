@@ -3,8 +3,8 @@
 import { dirname } from "node:path";
 import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
 import { textIn } from "../../agent/kubernetes/wanted-secret.ts";
-import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { SPEC_FORM } from "../../api/spec/spec-form.ts";
+import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";

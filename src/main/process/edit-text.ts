@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
+import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { readText } from "../../cli/client/read-text.ts";
 import { lendTerminal } from "../../host/this-process.ts";
 import { runAtTerminal } from "../../system/program.ts";

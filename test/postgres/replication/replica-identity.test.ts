@@ -1,6 +1,6 @@
 /** What guacamole says of a publication, before and after it is made, is what UPDATE and DELETE then do (L9). */
 import { expect, test } from "bun:test";
-import { curesFor } from "../../../src/api/http/announce-publications.ts";
+import { curesFor } from "../../../src/api/replication/announce-publications.ts";
 import type {
   PublicationSpec,
   PublishedTable,

@@ -3,8 +3,8 @@ import { endedProtections, endingArchivers } from "../../cluster/backup/protecti
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { KEEP_PROTECTIONS } from "./keep-protections.ts";
-import { ApiProblem } from "./problem.ts";
+import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
+import { ApiProblem } from "../http/problem.ts";
 
 /** The name of each protection, and the consequence of its end. */
 export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {

@@ -12,7 +12,7 @@ import type {
 import { databaseSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
-import type { ApiPorts } from "./ports.ts";
+import type { ApiPorts } from "../http/ports.ts";
 
 const NAMED_MAX = 10;
 /** A header has the sentences, and a spec may change hundreds of databases. */

@@ -16,8 +16,8 @@ import {
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { type PutOut, putOut } from "../../decision/pooler/put-out.ts";
-import { askStandings } from "./ask-primary.ts";
-import type { ApiPorts } from "./ports.ts";
+import { askStandings } from "../http/ask-primary.ts";
+import type { ApiPorts } from "../http/ports.ts";
 
 const ROLES_NAMED_MAX = 5;
 

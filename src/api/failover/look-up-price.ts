@@ -6,8 +6,8 @@ import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts
 import { mayOlderLead } from "../../decision/failover/price-look.ts";
 import { gatherFacts, type PlannedChange, priceOf } from "../../decision/failover/price-of.ts";
 import { type AskedChange, plannedBy } from "../../decision/members/asked-change.ts";
-import type { ApiPorts } from "./ports.ts";
-import { describePrice, type PriceDocument } from "./price-document.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { describePrice, type PriceDocument } from "../http/price-document.ts";
 
 interface Look {
   readonly key: string;
