@@ -9,10 +9,12 @@ import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
+import { beatSlackMsOf, calmMsOf } from "../cluster/failover/patience.ts";
 import type { ReturnWait } from "../cluster/failover/placement.ts";
 import type { Leading } from "../cluster/observation.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import { openOffer } from "../cluster/site/link.ts";
+import type { ClusterState } from "../cluster/state.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
 import {
   type AbleSeen,
@@ -27,6 +29,7 @@ import {
 import { decideCluster } from "../decision/decide-cluster.ts";
 import { seeAble, whyNoReturn } from "../decision/failover/decide-return.ts";
 import { seeWritable } from "../decision/failover/paused-before.ts";
+import { needsLease } from "../decision/failover/quorum.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/failover/replay-seen.ts";
 import { mayBeGone, outlivesMember } from "../decision/failover/suspicion.ts";
@@ -39,9 +42,16 @@ import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
 import { PriceWatch, type PriceWatchOptions } from "./failover/price-watch.ts";
-import { LeaderRest } from "./leader-rest.ts";
 import { leads, type OwnMember, propose } from "./own-member.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
+
+/** What follows on a change may wait for a time of its own, and is not to be late. */
+const SETTLED_MS = 5_000;
+/** Records that are due at a time, such as the end of a grant, are late by so much at most, unless the Raft group is at rest too. */
+const PAUSE_MS_MAX = 500;
+/** Then each second look of the member starts a turn, and the timer stays behind that. */
+const LOOKS_SLEPT = 1.5;
+const LOOKS_MAX = 2.5;
 
 export interface LeaderLoopOptions extends Omit<OwnMember, "status"> {
   /** Gives a lease to this member itself. */
@@ -334,4 +344,50 @@ function longSilent(view: ClusterView): ReadonlySet<MemberId> {
 
 function withoutTimes(detail: string | null): string | undefined {
   return detail?.replaceAll(/[\d.]+ m?s\b/g, "");
+}
+
+// When the leader's loop may sleep for long: nothing has happened for a while, and nobody can have been silent for long before it wakes.
+
+export class LeaderRest {
+  /** `state` null: the next one differs only by a note of the log. */
+  #steady: { readonly state: ClusterState | null; readonly sinceMs: number } | null = null;
+  #sleepsUntilMs = Number.NEGATIVE_INFINITY;
+
+  /** Call it at each turn. @returns milliseconds until the next one. Null: the cluster is not at rest. */
+  pauseMs(view: ClusterView, decision: ClusterDecision): number | null {
+    const { state, nowMs } = view;
+    const { timing } = state.spec;
+    this.#sleepsUntilMs = Number.NEGATIVE_INFINITY;
+    if (decision.reason === "log-noted" && this.#steady !== null) {
+      this.#steady = { ...this.#steady, state: null };
+      return null;
+    }
+    const longestMs = Math.max(...state.members.map(({ id }) => silentMs(view, id)));
+    // From half of that time on, silence shows in decisions.
+    const untilQuietMs = timing.suspectMs / 2 - longestMs;
+    const isSteady = decision.kind === "hold" && decision.reason === "steady" && decision.atMs === null;
+    const isWhole = state.members.every(({ id }) => view.observations.get(id)?.isConnected === true);
+    const calmMs = isWhole && beatSlackMsOf(timing) > 0 ? calmMsOf(timing) : 0;
+    const pauseMsMax = Math.max(PAUSE_MS_MAX, LOOKS_MAX * calmMs);
+    const untilDueMs = (state.scheduledSwitchover?.dueAtMs ?? Number.POSITIVE_INFINITY) - view.nowWallMs;
+    if (!isSteady || untilQuietMs <= 0 || untilDueMs <= pauseMsMax || needsLease(state)) {
+      this.end();
+      return null;
+    }
+    const isSame = this.#steady !== null && (this.#steady.state ?? state) === state;
+    this.#steady = { state, sinceMs: isSame ? (this.#steady?.sinceMs ?? nowMs) : nowMs };
+    if (nowMs - Math.max(this.#steady.sinceMs, view.leadingSinceMs) < SETTLED_MS) return null;
+    this.#sleepsUntilMs = nowMs + LOOKS_SLEPT * calmMs;
+    return Math.ceil(Math.min(pauseMsMax, untilQuietMs));
+  }
+
+  /** Whether a status without news, or with other positions, can wait for a later turn. */
+  sleepsThrough(nowMs: number): boolean {
+    return nowMs < this.#sleepsUntilMs;
+  }
+
+  end(): void {
+    this.#steady = null;
+    this.#sleepsUntilMs = Number.NEGATIVE_INFINITY;
+  }
 }

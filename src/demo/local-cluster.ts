@@ -2,7 +2,6 @@
  * Several members on this machine, each with its own processes, directories and ports, as on separate hosts: for the demo, the
  * end-to-end tests and the benchmark.
  */
-
 import {
   appendFileSync,
   chmodSync,
@@ -24,7 +23,6 @@ import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
 import { type Environment, startDaemon, variablesOf } from "../system/program.ts";
-import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
   makeReachablePlace,
@@ -32,6 +30,13 @@ import {
   reachableCommand,
   reachablePgBouncer,
 } from "./reachable.ts";
+
+/**
+ * Free TCP ports on loopback, below 32768: a client that retries a port of the ephemeral range can connect to itself, and then the port
+ * is in use.
+ */
+const LOWEST = 10_000;
+const HIGHEST = 32_000;
 
 export interface LocalClusterOptions {
   readonly size: number;
@@ -452,4 +457,24 @@ export function doAllStream({ isWritable, members }: ClusterDocument): boolean {
         member === primary || (member.state === "streaming" && member.timeline === primary?.timeline),
     )
   );
+}
+
+/** @throws if no run of `count` free ports is found. */
+export function freePorts(count: number, integer: (min: number, max: number) => number): readonly number[] {
+  for (let attempt = 0; attempt < 100; attempt += 1) {
+    const first = integer(LOWEST, HIGHEST - count);
+    const ports = Array.from({ length: count }, (_, index) => first + index);
+    if (ports.every(isFree)) return ports;
+  }
+  throw new Error(`no ${count} free ports between ${LOWEST} and ${HIGHEST} on 127.0.0.1`);
+}
+
+function isFree(port: number): boolean {
+  try {
+    Bun.listen({ hostname: "127.0.0.1", port, socket: { data() {} } }).stop(true);
+    return true;
+  } catch {
+    // The port is in use.
+    return false;
+  }
 }

@@ -1,7 +1,9 @@
 /** The first half of a new cluster from a backup: everything before this host belongs to it. A failure leaves the host empty. */
+
 import { posix } from "node:path";
 import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
 import { openState } from "../api/backup/sealed-state.ts";
+import { certificateFingerprint } from "../api/http/credential.ts";
 import { defined } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -21,18 +23,21 @@ import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../cluster/spec/spec.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import { parseHostPort } from "../config/host-port.ts";
 import { linkSupervisor, supervisorStart } from "../host/local-postgres.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import type { Membership } from "../host/members/membership.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../supervisor/socket/protocol.ts";
+import { http } from "../system/http.ts";
 import { chooseLostBackup } from "./choose-lost-backup.ts";
 import { stillArchives } from "./describe-new-cluster.ts";
 import { membershipFrom, stateIn } from "./lost-state.ts";
-import { signsOfLife } from "./old-members.ts";
 
 const POLL_MS = 200;
+
+const DEADLINE_MS = 5_000;
 
 /** The recovery cannot go on. */
 export class NotRecovered extends Error {
@@ -243,4 +248,53 @@ async function requireLost(
     `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to the same archive.`,
     "To practise while the cluster is running, add --drill. A surviving member has newer data than the backup: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
   );
+}
+
+// Whether a cluster that is taken for lost still answers. Two clusters would write to one archive.
+
+/** One clause for each address of the state's members at which the cluster may live. Nothing secret is sent. */
+async function signsOfLife(state: ClusterState, ignored: readonly string[]): Promise<readonly string[]> {
+  const signs = await Promise.all(
+    state.members.map(async ({ name, kind, apiAddress, postgresAddress }) => {
+      if (!ignored.includes(apiAddress) && (await isMemberAt(apiAddress, state)))
+        return `a member of '${state.name}' answers at ${apiAddress}`;
+      // PostgreSQL outlives guacamole.
+      if (kind === "data" && !ignored.includes(postgresAddress) && (await listensAt(postgresAddress)))
+        return `something listens at ${postgresAddress}, where the PostgreSQL of ${name} was`;
+      return null;
+    }),
+  );
+  return signs.filter((sign) => sign !== null);
+}
+
+/** A new host at an old address belongs to no cluster. The name counts too, since the CA may have been replaced after the backup. */
+async function isMemberAt(address: string, { name, authority }: ClusterState): Promise<boolean> {
+  const answer = await http({
+    url: `https://${address}/v1/ca`,
+    route: "direct",
+    deadlineMs: DEADLINE_MS,
+    tls: { rejectUnauthorized: false },
+    reads: "first-chunk",
+  });
+  if (!answer.ok) return false;
+  const { headers } = answer.value;
+  return (
+    headers.get("x-guacamole-cluster") === encodeURIComponent(name) ||
+    headers.get("x-guacamole-fingerprint") === certificateFingerprint(authority.certificatePem)
+  );
+}
+
+function listensAt(address: string): Promise<boolean> {
+  const place = parseHostPort(address);
+  if (place === null) return Promise.resolve(false);
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  AbortSignal.timeout(DEADLINE_MS).addEventListener("abort", () => resolve(false));
+  Bun.connect({ hostname: place.host, port: place.port, socket: { data: () => undefined } }).then(
+    (socket) => {
+      socket.end();
+      resolve(true);
+    },
+    () => resolve(false),
+  );
+  return promise;
 }

@@ -1,5 +1,5 @@
 /** Ports for tests. One process never gets the same one twice, although nobody listens on it yet when it is drawn. */
-import { freePorts } from "../../src/demo/free-ports.ts";
+import { freePorts } from "../../src/demo/local-cluster.ts";
 
 const FIRST = 10_000;
 const COUNT = 20_000;

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { ok } from "../../src/base/result.ts";
-import { namedCluster } from "../../src/cli/client/named-cluster.ts";
+import { namedCluster } from "../../src/cli/client/connection.ts";
 import type { CliPorts } from "../../src/cli/client/ports.ts";
 import { parseMemberConfig, parseToml } from "../../src/config/config.ts";
 import { commandFlaw, examplesInHelp } from "../support/command-flaws.ts";

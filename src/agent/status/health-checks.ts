@@ -3,6 +3,7 @@
  * written. Asked beside the member's loop: what hangs here must not hold up a pledge. That is once a second, and at rest as
  * `resting-checks.ts` says.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import {
@@ -15,12 +16,12 @@ import {
   type StandbyStatus,
   servedAs,
 } from "../../cluster/observation.ts";
-import type { CheckQuestion, CheckResult } from "../../cluster/probed-server.ts";
+import type { CheckQuestion, CheckResult, Signs } from "../../cluster/probed-server.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
 import { HindranceWatch } from "./hindrance-watch.ts";
-import { RestingChecks } from "./resting-checks.ts";
+import { Reread } from "./reread.ts";
 
 const CHECK_MS = 1_000;
 const CHECK_DEADLINE_MS = 1_000;
@@ -34,6 +35,20 @@ const FLUSHED_MS = 1_000;
 const REPLAY_STUCK_MS = 15_000;
 /** Of so many checks one asks what waits for a start: every parameter is read for that. */
 const CHECKS_PER_PENDING = 4;
+
+const LOOKS_PER_LOGIN = { primary: 4, standby: 8 };
+/** Reading all parameters costs as much as two more logins. */
+const PARAMETERS_MS = 300_000;
+/** An archiver that hangs gives no sign. */
+const ARCHIVE_MS = 30_000;
+
+interface RestingLook {
+  readonly isPrimary: boolean;
+  readonly signs: Signs;
+  /** The parameters gave a warning, whose figures change with WAL. */
+  readonly isWarning: boolean;
+  readonly paceMs: number;
+}
 
 /** What the running server said when it was asked last. Each is absent if there is nothing to say, or it was not asked yet. */
 type Told = Pick<
@@ -301,4 +316,37 @@ function shouldReplay({
   if (whyShut !== undefined) return false;
   const isMeant = isPaused === true || isHeldUp === true || late !== undefined;
   return !isMeant && receivedLsn > replayedLsn;
+}
+
+// Which check a server at rest gets. A login costs more than all else that a member does, and a test write is synced on every host. So each
+// comes when a sign speaks for it. Behind the signs is a login every few looks, for a fault that no client has met yet.
+
+export class RestingChecks {
+  #login: { readonly signs: Signs; readonly atMs: number } | null = null;
+  readonly #parameters = new Reread();
+  #readAtMs = Number.NEGATIVE_INFINITY;
+
+  /** The caller asks it. Null: none is due. */
+  questionDue({ isPrimary, signs, isWarning, paceMs }: RestingLook, nowMs: number): CheckQuestion | null {
+    const last = this.#login;
+    // Half a look less: none comes exactly on time.
+    const everyMs = (LOOKS_PER_LOGIN[isPrimary ? "primary" : "standby"] - 0.5) * paceMs;
+    const isReloaded = last?.signs.settings !== signs.settings;
+    const isInDoubt = signs.isFlushOwed || signs.isLoginTried;
+    const isDue = isReloaded || isInDoubt || last.signs.files !== signs.files || nowMs - last.atMs >= everyMs;
+    // Recovery to a time, and a delayed standby, stop only at a later commit. So an archive gets commits all the time.
+    const ticks = isPrimary && signs.archives;
+    if (!isDue) return ticks ? { isPrimary, withParameters: false, keepsSession: "any" } : null;
+    this.#login = { signs, atMs: nowMs };
+    const sign = `${signs.settings} ${isWarning ? signs.wal : ""}`;
+    const isStale = this.#parameters.isDue(sign, nowMs, ticks ? ARCHIVE_MS : PARAMETERS_MS);
+    const withParameters = isStale && nowMs - this.#readAtMs >= (isReloaded ? 0 : everyMs);
+    if (withParameters) {
+      this.#parameters.note(sign, nowMs);
+      this.#readAtMs = nowMs;
+    }
+    const question = { isPrimary, withParameters, isAfterWal: last?.signs.wal !== signs.wal };
+    if (!ticks) return { ...question, writes: signs.isFlushOwed };
+    return { ...question, keepsSession: "new", ...(signs.isFlushOwed ? { writes: true } : {}) };
+  }
 }

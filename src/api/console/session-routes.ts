@@ -1,3 +1,4 @@
+import { hashJson } from "../../base/json-hash.ts";
 import { type ClusterState, memberByName } from "../../cluster/state.ts";
 import { type Caller, mayDo, unauthorized } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
@@ -6,9 +7,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, outcomeProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
-import { grantOf } from "./grant-of.ts";
 import { formatCode, LINK_MS, LINKS_MAX, makerOf, OpenLinks } from "./open-links.ts";
-import { beginSession, type Grant, type Session, whyEnded } from "./session.ts";
+import { authorityOf, beginSession, type Grant, type Session, whyEnded } from "./session.ts";
 import {
   LinkRequestSchema,
   LinkSchema,
@@ -17,9 +17,11 @@ import {
   SessionSchema,
   SignOutSchema,
 } from "./session-documents.ts";
-import { SIGN_INS_PER_HOUR_MAX, SignInLimit } from "./sign-in-limit.ts";
 import { formatTicket, ticketOf } from "./ticket.ts";
 import { SIGN_IN_HINT, type TicketGate } from "./ticket-gate.ts";
+
+export const SIGN_INS_PER_HOUR_MAX = 60;
+const HOUR_MS = 3_600_000;
 
 /** Signing in to the console, and out. Only signing everybody out needs a majority. */
 export function sessionRoutes(tickets: TicketGate) {
@@ -182,4 +184,54 @@ function tooManyLinks(): ApiProblem {
     `This member has ${LINKS_MAX} links that nobody has used.`,
     "They expire within five minutes. Until then, ask another member, or paste a token into the console.",
   );
+}
+
+/** What a caller passes on to the console: its own rights, and never more than those of `operator`. */
+export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean): Grant {
+  const { by, scopes, name = null, vouched } = caller;
+  const scope = !isReadOnly && mayDo(scopes, "operator") ? "operator" : "viewer";
+  const rights = {
+    by,
+    name,
+    scope,
+    signOutAllCount: state.signOutAllCount ?? 0,
+    authority: authorityOf(state),
+  } as const;
+  if (vouched !== undefined) {
+    const settings = hashJson(vouched.settings ?? null);
+    return {
+      ...rights,
+      credential: { kind: "identity", settings, generation: state.generation },
+      endsAtMs: vouched.endsAtMs,
+    };
+  }
+  if (by === "local") return { ...rights, credential: { kind: "socket" }, endsAtMs: null };
+  const token = state.tokens.find(({ id }) => id === by);
+  return {
+    ...rights,
+    name: token?.name ?? null,
+    credential: { kind: "token" },
+    endsAtMs: token?.expiresAtMs ?? null,
+  };
+}
+
+/**
+ * Counts the links and sign-ins of callers who could otherwise write nothing to the audit trail. The trail has a limit,
+ * so they could push out its older entries.
+ */
+class SignInLimit {
+  /** By caller, oldest hour first. */
+  readonly #hours = new Map<string, { count: number; readonly untilMs: number }>();
+
+  /** Counts one more. @returns how long the caller has to wait, by the monotonic clock. Null: not at all. */
+  note(by: string, nowMs: number): number | null {
+    for (const [each, { untilMs }] of this.#hours) {
+      if (nowMs < untilMs) break;
+      this.#hours.delete(each);
+    }
+    const hour = this.#hours.get(by) ?? { count: 0, untilMs: nowMs + HOUR_MS };
+    this.#hours.set(by, hour);
+    hour.count += 1;
+    return hour.count > SIGN_INS_PER_HOUR_MAX ? hour.untilMs - nowMs : null;
+  }
 }

@@ -10,11 +10,17 @@ import {
   type ProtectedHeaderParameters,
 } from "jose";
 import { requireShallowJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { isRecord, own } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { Scope } from "../../cluster/identity/identity.ts";
-import { authorOf, type IdentityProvider } from "../../cluster/identity/identity.ts";
-import { nameOf, scopesOf } from "./claim-scopes.ts";
+import { authorOf, type IdentityProvider, type Scope } from "../../cluster/identity/identity.ts";
 import type { IssuerKeys } from "./issuer-keys.ts";
+
+type Claims = Readonly<Record<string, unknown>>;
+
+/** Claims whose text is a list of words (RFC 8693 §4.2). */
+const WORDS: ReadonlySet<string> = new Set(["scope", "scp"]);
+
+const NAME_CHARACTERS_MAX = 100;
 
 export interface Identified {
   readonly provider: string;
@@ -178,4 +184,36 @@ const SHOWN_MAX = 100;
 
 function shown(issuer: string | undefined): string {
   return issuer === undefined ? "none" : issuer.replace(/\p{Cc}/gu, "?").slice(0, SHOWN_MAX);
+}
+
+// Name and scopes of a caller, from the claims of a verified token.
+
+/** The scopes of all rules that match these claims. */
+export function scopesOf({ scopes }: IdentityProvider, claims: Claims): readonly Scope[] {
+  const given = scopes.filter(({ claim, value }) => valuesOf(claims, claim).includes(value));
+  return [...new Set(given.map(({ scope }) => scope))];
+}
+
+/** The person's name; null if the token has none, or one with control characters. */
+export function nameOf({ nameClaim }: IdentityProvider, claims: Claims): string | null {
+  if (nameClaim === undefined) return null;
+  const name = claimOf(claims, nameClaim);
+  if (typeof name !== "string" || name === "" || /[\p{Cc}\p{Cf}\u2028\u2029]/u.test(name)) return null;
+  return name.slice(0, NAME_CHARACTERS_MAX);
+}
+
+function valuesOf(claims: Claims, claim: string): readonly string[] {
+  // Unverified addresses are ignored: users can set them freely.
+  if (claim === "email" && claims["email_verified"] !== true) return [];
+  const value = claimOf(claims, claim);
+  if (typeof value === "string") return WORDS.has(claim) ? value.split(" ") : [value];
+  return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
+}
+
+/** Finds a claim by its name, which may contain dots, or by a path. */
+function claimOf(claims: Claims, claim: string): unknown {
+  if (Object.hasOwn(claims, claim)) return claims[claim];
+  return claim.split(".").reduce<unknown>((at, key) => {
+    return isRecord(at) ? own(at, key) : undefined;
+  }, claims);
 }

@@ -14,10 +14,14 @@ import {
   pooledRoleOf,
   poolerOf,
 } from "../../cluster/pooler/pooler-spec.ts";
+import { admittedNames } from "../../cluster/pooler/refusals.ts";
 import { type PooledCluster, resetsByDefault } from "../../cluster/pooler/reset-default.ts";
 import { validateRoleName } from "../../cluster/roles/check-role.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { mayDo, scopesText } from "../http/access.ts";
+import { lacksScope } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
-import { contradiction, section } from "../spec/section.ts";
+import { contradiction, type SpecCall, section } from "../spec/section.ts";
 import { modeNoticesOf } from "./describe-modes.ts";
 import {
   POOLED_ROLES_MAX,
@@ -26,7 +30,6 @@ import {
   type PoolerSpecBody,
   PoolerSpecSchema,
 } from "./pooler-documents.ts";
-import { requireAdminToAdmit } from "./require-admin-to-admit.ts";
 
 const PAUSE_TIMEOUT_MS_MIN = 100;
 
@@ -148,4 +151,13 @@ function whyWithoutMode(role: string): string | null {
   return new RegExp(WRITABLE_NAME).test(role)
     ? null
     : "PgBouncer can set a pool mode only for role names of letters, digits, '_', '.' and '-'. Set the mode that this role needs for the cluster, and give the other roles their own";
+}
+
+/** An admission gives every pooler the hash of a powerful role's password, and its end locks that role out. @throws {ApiProblem} 403 */
+function requireAdminToAdmit(target: ClusterSpec, { state, caller }: SpecCall): void {
+  const namesIn = ({ pooler }: ClusterSpec) => admittedNames(pooler === undefined ? {} : { pooler });
+  if (mayDo(caller.scopes, "admin") || isSameJson(namesIn(state.spec), namesIn(target))) return;
+  throw lacksScope(
+    `Changing 'admit' in pooler.roles needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  );
 }

@@ -1,3 +1,4 @@
+import { hashJson } from "../../base/json-hash.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireOpenToTicket, TicketGate } from "../console/ticket-gate.ts";
@@ -11,7 +12,7 @@ import {
 } from "../http/body-limits.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
+import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
 import type { ShownCertificate } from "../identity/shown-certificate.ts";
@@ -20,14 +21,18 @@ import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
-import { refuseCrossSite } from "./cross-site.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
 import { readInTime } from "./request-body.ts";
 import { Attempt, RequestWatch } from "./request-watch.ts";
 import { RouteTable } from "./route-table.ts";
 import { AuthorizedRequest, createRouter } from "./router.ts";
-import { UsedKeys } from "./used-keys.ts";
+
+const KEYS_MAX = 1_000;
+
+const SAFE: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
+/** `none`: the user opened the address directly. */
+const OWN_SITE: ReadonlySet<string> = new Set(["same-origin", "none"]);
 
 /** The HTTP API as a function from request to response. `listenApi` opens the ports. */
 export interface Api {
@@ -246,4 +251,60 @@ function decoded(text: string): string {
     // Somebody typed the header, without encoding it.
     return text;
   }
+}
+
+/**
+ * The bodies that were sent with each Idempotency-Key: the first answer would be wrong for another body. A member knows
+ * only the requests that it got since its start.
+ */
+class UsedKeys {
+  readonly #bodies = new Map<string, string>();
+
+  /** @param sender the caller, the method and the path. @throws {ApiProblem} 422 if the key stands for another request. */
+  refuseOther(sender: string, key: string, body: object): void {
+    const known = this.#bodies.get(`${sender} ${key}`);
+    if (known === undefined || known === hashJson(body)) return;
+    throw new ApiProblem({
+      status: 422,
+      code: "idempotency-key-used",
+      detail: "This Idempotency-Key was sent before, with another body. Nothing was changed.",
+      hint: "Each change needs a key of its own. Send the same key only to repeat a request as it was.",
+    });
+  }
+
+  /** Remembers a request that was accepted. */
+  note(sender: string, key: string, body: object): void {
+    const name = `${sender} ${key}`;
+    this.#bodies.delete(name);
+    this.#bodies.set(name, hashJson(body));
+    const [oldest] = this.#bodies.keys();
+    if (this.#bodies.size > KEYS_MAX && oldest !== undefined) this.#bodies.delete(oldest);
+  }
+}
+
+// A browser sends its user's client certificate with every request, including those that a page of another site
+// starts. Such a page must not change anything.
+
+/**
+ * @throws {ApiProblem} 403 for a write that a page of another site started. Programs other than browsers send none of
+ *   these headers.
+ */
+export function refuseCrossSite({ method, headers }: Request): void {
+  if (SAFE.has(method)) return;
+  const site = headers.get("sec-fetch-site");
+  const isForeign = site === null ? isForeignOrigin(headers) : !OWN_SITE.has(site);
+  if (!isForeign) return;
+  throw new ApiProblem({
+    status: 403,
+    code: "cross-site",
+    detail: "A web page of another site sent this request. Nothing was changed.",
+    hint: "Use the Swagger UI of this member, or a program.",
+  });
+}
+
+/** Older browsers send only the page's origin. */
+function isForeignOrigin(headers: Headers): boolean {
+  const origin = headers.get("origin");
+  if (origin === null) return false;
+  return !URL.canParse(origin) || new URL(origin).host !== headers.get("host");
 }

@@ -3,15 +3,37 @@
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { t } from "elysia";
+import { LossOfferSchema } from "../failover/failover-documents.ts";
 import type { Need } from "../http/access.ts";
 import { type Endpoint, plain } from "../http/endpoint.ts";
 import { GROUPS } from "../http/groups.ts";
 import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
+import { conflict } from "../http/problem.ts";
 import { Components } from "./openapi-schema.ts";
-import { ProblemSchema } from "./problem-schema.ts";
 import { splitRoute } from "./route-table.ts";
 import { hasEtag } from "./router.ts";
+
+const EXAMPLE = conflict("member-unknown", "No member has this name.", "Members are: m1, m2, m3.");
+
+/** `ProblemDocument`, for the OpenAPI document. */
+const ProblemSchema = t.Object(
+  {
+    type: t.String(),
+    title: t.String(),
+    status: t.Integer(),
+    code: t.String({ description: "For programs. It never changes" }),
+    detail: t.String(),
+    hint: t.Optional(t.String()),
+    errors: t.Optional(t.Array(t.Object({ field: t.String(), message: t.String() }))),
+    lossOffer: t.Optional(LossOfferSchema),
+    ends: t.Optional(t.Array(t.String(), { description: "The protections that the change would end" })),
+    isPartlyDone: t.Optional(
+      t.Boolean({ description: "An earlier step of the request was carried out, and stays" }),
+    ),
+  },
+  { title: "Problem", examples: [EXAMPLE.toDocument()] },
+);
 
 const INTRODUCTION = `Manages a highly available PostgreSQL cluster. Every member answers.
 

@@ -2,14 +2,15 @@ import { parseJson } from "../../base/nesting.ts";
 import { describeAttempt } from "../history/describe-audit.ts";
 import { type RememberedAttempt, RememberedAttempts } from "../history/remembered-attempts.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import type { ProblemDocument } from "../http/problem.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, type ProblemDocument } from "../http/problem.ts";
 import type { Author } from "../http/submit.ts";
 import { FailedAuthentication, plainAddress } from "./failed-authentication.ts";
-import { namedIn } from "./named-in-body.ts";
-import { targetOf } from "./request-target.ts";
 
 const REQUEST_CHARACTERS_MAX = 200;
+
+/** The limits of what is recorded of a request. */
+const NAMES_MAX = 20;
+const NAME_CHARACTERS_MAX = 100;
 
 /** A request while it is answered. */
 export class Attempt {
@@ -183,4 +184,37 @@ function tooManyAttempts(retryAfterMs: number): ApiProblem {
     hint: `Correct the token, or wait for ${seconds} s.`,
     headers: { "retry-after": String(seconds) },
   });
+}
+
+/** The keys in a body as paths, without the values, which may be secrets. */
+function namedIn(body: object | null): readonly string[] {
+  const names = pathsIn(body, "").take(NAMES_MAX).toArray();
+  return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
+}
+
+function* pathsIn(value: unknown, path: string): Generator<string> {
+  let isLeaf = true;
+  for (const [inner, each] of partsOf(value, path)) {
+    isLeaf = false;
+    yield* pathsIn(each, inner);
+  }
+  if (isLeaf && path !== "") yield path;
+}
+
+/** One at a time, since only the first few of millions are wanted. */
+function* partsOf(value: unknown, path: string): Generator<readonly [string, unknown]> {
+  if (Array.isArray(value)) for (const [index, each] of value.entries()) yield [`${path}[${index}]`, each];
+  else if (typeof value === "object" && value !== null)
+    for (const name of Object.keys(value))
+      yield [path === "" ? name : `${path}.${name}`, Reflect.get(value, name)];
+}
+
+/**
+ * The path and the query of a request. Never throws.
+ *
+ * The host does not matter and may be missing: load balancers use HTTP/1.0 without `Host`. The runtime's `url` is
+ * only a path then, or invalid if the header is.
+ */
+export function targetOf(url: string): URL {
+  return new URL(`http://localhost/${url.replace(/^[a-z]+:\/\/[^/?#]*/i, "").replace(/^\//, "")}`);
 }

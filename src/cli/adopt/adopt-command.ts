@@ -1,14 +1,19 @@
 import { Option } from "@commander-js/extra-typings";
 import type { ExistingServerDocument } from "../../api/adopt/existing-server-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
+import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
-import { renderLines } from "../client/render-table.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
-import { completeTakeover } from "./complete-takeover.ts";
-import { followTakeover } from "./follow-takeover.ts";
-import { renderExisting } from "./render-takeover.ts";
+import { renderExisting, renderPlan } from "./render-takeover.ts";
+
+const PATH = "/v1/cluster/takeover";
+/** The hosts are asked twice, and try the parameters in between. */
+const DEADLINE_MS = 120_000;
 
 /** `guacamole adopt` */
 export function adoptCommand(ports: CliPorts) {
@@ -92,4 +97,46 @@ async function confirm(ports: CliPorts, member: string, existing: ExistingServer
   ports.terminal.err(`${renderExisting(existing)}\n`);
   const typed = await ports.readLine(`${what}. Take it over? [y/N] `);
   if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+}
+
+// `guacamole adopt --complete`
+
+/** It restarts nothing, so it asks for no confirmation. */
+async function completeTakeover(
+  ports: CliPorts,
+  client: Client,
+  options: { readonly dryRun?: true; readonly output: OutputFormat },
+): Promise<void> {
+  const isDryRun = options.dryRun === true;
+  const answer = isDryRun
+    ? await client.get(PATH, { deadlineMs: DEADLINE_MS })
+    : await client.post(PATH, { takesKey: false, deadlineMs: DEADLINE_MS });
+  printResult(ports, options.output, answer, (plan) => {
+    const isComplete = plan.obstacles.length === 0 && (!isDryRun || plan.changes.length === 0);
+    const shown = renderPlan({ ...plan, toDo: [], obstacles: isDryRun ? plan.obstacles : [] }).trimStart();
+    return `${shown}${isComplete ? "The takeover is complete.\n" : ""}`;
+  });
+  if (!isDryRun && answer.obstacles.length > 0)
+    throw new CliError(EXIT.failed, answer.obstacles.join(" "), "Fix that, and run the command again.");
+}
+
+/**
+ * As `followOperation`. The remaining tasks are also printed if it fails: the primary may be the cluster's all the same, and then
+ * there is no dry run that shows it again.
+ */
+async function followTakeover(
+  ports: CliPorts,
+  client: Client,
+  begun: OperationDocument,
+  toDo: readonly string[],
+): Promise<OperationDocument> {
+  try {
+    return await followOperation(ports, client, begun);
+  } catch (error) {
+    if (error instanceof CliError && toDo.length > 0) {
+      const lines = toDo.map((line) => `  ${withoutControls(line)}\n`).join("");
+      ports.terminal.err(`Left for you to do, once guacamole manages the primary:\n${lines}`);
+    }
+    throw error;
+  }
 }

@@ -4,10 +4,12 @@ import { askAndPrint, clientCommand, openClient, printResult } from "../client/c
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { renderAuthority } from "./render-authority.ts";
+
+/** People compare only the beginning of a fingerprint. */
+const SHOWN = 16;
 
 const PATH = "/v1/certificates/authority";
 
@@ -142,4 +144,46 @@ function cancelCommand(ports: CliPorts) {
       if (roles.length > 0) await warnFirst(ports, options, "", loss);
       printResult(ports, options.output, await client.post(`${PATH}/cancel`), renderAuthority);
     });
+}
+
+/** The CA, and the progress of its replacement. */
+function renderAuthority({ trusted, change }: AuthorityDocument): string {
+  const table = renderTable(
+    ["ca", "", "until"],
+    trusted.map(({ fingerprint, isSigning, endsAt }) => [
+      fingerprint.slice(0, SHOWN),
+      isSigning ? "signs" : "trusted",
+      endsAt ?? "-",
+    ]),
+  );
+  return change === null ? table : `${table}\n${renderChange(change)}`;
+}
+
+function renderChange(change: NonNullable<AuthorityDocument["change"]>): string {
+  const { operation, step, isHeld, isGoingBack, members, endingRoleCertificates } = change;
+  const what =
+    step === "trust"
+      ? "every member must trust both CAs"
+      : "every member must get a certificate of the signing CA";
+  const held = isHeld ? "; HELD until 'guacamole certificates resume'" : "";
+  const head = `${isGoingBack ? "Returning to the old CA after a cancellation" : "Replacing the CA"}: ${what}${held} (operation ${operation})`;
+  const rows = members.map(({ member, trusted, issuer, waitsFor }) => [
+    member,
+    trusted.map((each) => each.slice(0, SHOWN)).join(" "),
+    issuer?.slice(0, SHOWN) ?? "-",
+    waitsFor ?? "ready",
+  ]);
+  const ending =
+    endingRoleCertificates.length === 0
+      ? ""
+      : `\nThese role certificates stop working when the old CA is removed. Issue them again when every member is ready
+('guacamole role certificate issue ROLE'). 'guacamole certificates hold' keeps both CAs until then:\n\n${renderTable(
+          ["role", "serial", "until"],
+          endingRoleCertificates.map(({ role, serial, expiresAt }) => [
+            withoutControls(role),
+            serial.slice(0, SHOWN),
+            expiresAt,
+          ]),
+        )}`;
+  return `${withoutControls(head)}\n\n${renderTable(["member", "trusts", "uses", "next step"], rows)}${ending}`;
 }

@@ -1,18 +1,23 @@
 import { Command } from "@commander-js/extra-typings";
 import type { MajorDocument } from "../../api/major-upgrade/upgrade-documents.ts";
+import { codeNote } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { askFirst } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { renderLines } from "../client/render-table.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { list, seconds, wholeNumber } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { readPrice, tellPrice } from "../failover/tell-price.ts";
-import { warnOfCode } from "./warn-of-code.ts";
 
 /** A hook may take its time, and so may the checks of a linked site. */
 const HOOK_DEADLINE_MS = 150_000;
+
+const UNKNOWN =
+  "pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and it is not known which roles own any. --dry-run lists those roles without running their code";
 
 /** `guacamole postgres` */
 export function postgresCommand(ports: CliPorts) {
@@ -167,4 +172,30 @@ function rollbackCommand(ports: CliPorts) {
       const begun = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
       await finishOperation(ports, client, begun, options);
     });
+}
+
+/**
+ * Names the roles whose code `pg_upgrade` may run as the superuser. The check does so too, but the upgrade goes on after it at once.
+ *
+ * @param asks on a terminal nothing goes on without a yes.
+ * @throws {CliError} `refused` without one: nothing was sent.
+ */
+async function warnOfCode(ports: CliPorts, client: Client, asks: boolean): Promise<void> {
+  const roles = await authorsOf(client);
+  if (roles?.length === 0) return;
+  ports.terminal.err(`${roles === null ? UNKNOWN : withoutControls(codeNote(roles))}.\n`);
+  if (!asks || !ports.terminal.isInteractive) return;
+  const typed = await ports.readLine("Let it run that code? [y/N] ");
+  if (!/^y(?:es)?$/i.test(typed?.trim() ?? "")) throw new CliError(EXIT.refused, "Nothing was changed.");
+}
+
+/** Null: not known. */
+async function authorsOf(client: Client): Promise<readonly string[] | null> {
+  try {
+    return (await client.get("/v1/postgres/major/code-authors")).roles;
+  } catch (error) {
+    // Release 0.4.0 has no such endpoint.
+    if (error instanceof CliError && error.problem?.status === 404) return null;
+    throw error;
+  }
 }

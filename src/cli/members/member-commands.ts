@@ -1,5 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
+import type { HostDocument } from "../../api/status/host-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -9,6 +11,7 @@ import {
 } from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
@@ -16,7 +19,6 @@ import { awaitRemovalCommand } from "../kubernetes/await-removal-command.ts";
 import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
 import { removeCommand } from "./remove-command.ts";
-import { renderHosts } from "./render-hosts.ts";
 import { renderForks, renderMemberList, renderServers } from "./render-members.ts";
 import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
 import { memberStartCommand, memberStopCommand } from "./stop-commands.ts";
@@ -179,4 +181,33 @@ function reinitCommand(ports: CliPorts) {
       });
       await finishOperation(ports, client, begun, options);
     });
+}
+
+/** `guacamole member hosts`: who hears whom, then the disks, then the hosts that gave no answer. */
+export function renderHosts(hosts: readonly HostDocument[]): string {
+  const links = renderTable(
+    ["member", "reaches", "cannot reach"],
+    hosts.map((host) => [host.member, renderLinks(host, true), renderLinks(host, false)]),
+  );
+  const disks = renderTable(
+    ["member", "disk", "holds", "used", "free", "room"],
+    hosts.flatMap(({ member, disks }) =>
+      disks.map(({ path, places, usedBytes, freeBytes, room }) => [
+        member,
+        path,
+        places.join(", "),
+        renderBytes(usedBytes),
+        renderBytes(freeBytes),
+        room,
+      ]),
+    ),
+  );
+  const problems = hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`));
+  return [links, disks, ...(problems.length === 0 ? [] : [renderLines(problems)])].join("\n");
+}
+
+function renderLinks({ problem, links }: HostDocument, isHeard: boolean): string {
+  if (problem !== null) return "unknown";
+  const names = links.filter((link) => link.isHeard === isHeard).map(({ member }) => member);
+  return names.length === 0 ? "-" : names.join(", ");
 }

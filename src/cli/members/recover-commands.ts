@@ -1,16 +1,19 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { ConfirmationDocument } from "../../api/members/former-routes.ts";
+import { formatPosition } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Result } from "../../base/result.ts";
 import { fromBackupCommand } from "../backup/from-backup-command.ts";
-import { type OutputFormat, printResult } from "../client/client-command.ts";
+import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
-import { compareInspections } from "./compare-survivors.ts";
-import { confirmCommand } from "./confirm-command.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { type Comparison, compareInspections } from "./compare-survivors.ts";
 import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
-import { renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
+import { namesOrNone } from "./render-members.ts";
 
 const STEPS = `
 When most members are permanently lost:
@@ -253,4 +256,88 @@ async function readInspection(path: string): Promise<Inspection> {
 function unwrap<T>(result: Result<T, string>): T {
   if (result.ok) return result.value;
   throw new CliError(EXIT.refused, result.error);
+}
+
+/** `guacamole recover confirm` */
+function confirmCommand(ports: CliPorts) {
+  return clientCommand("confirm")
+    .summary("fence the members of the cluster that this one was recovered from")
+    .description(
+      "Confirms that this running cluster replaces the one that it was recovered from. Each member of the old cluster stops its PostgreSQL when it is reached, even if that cluster is healthy, and keeps its data. A cluster from 'recover from-backup --drill' refuses this command. Never run it in any other drill, because guacamole cannot tell that from a real recovery.",
+    )
+    .argument("<cluster>", "the cluster's name")
+    .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole recover confirm orders")
+    .action(async (cluster, options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(
+        ports,
+        options,
+        "This stops the cluster that this one was recovered from, even if it is healthy.",
+      );
+      const confirmed = await client.post("/v1/recover/confirm", { body: { cluster } });
+      printResult(ports, options.output, confirmed, renderConfirmation);
+    });
+}
+
+function renderConfirmation({ formerMembers }: ConfirmationDocument): string {
+  const names = formerMembers.length === 0 ? "" : ` (${formerMembers.join(", ")})`;
+  return renderLines([
+    `Former members${names} are told to stop whenever they are reached. 'guacamole status' warns of those that still run.`,
+  ]);
+}
+
+/** What a stopped member's log contains. */
+function renderInspection(inspection: Inspection): string {
+  const { primary, epoch, flaws, whyNoWal } = inspection;
+  const lines = [
+    `member ${inspection.memberName} (${inspection.memberId}) of cluster '${inspection.clusterName}' (${inspection.clusterId}), recovered ${inspection.recoveryEpoch} times`,
+    `last entry   term ${inspection.lastTerm}, index ${inspection.lastIndex} (the higher, the newer)`,
+    `newest term  ${inspection.term}; committed ${inspection.commitIndex}, applied ${inspection.appliedIndex}, log from ${inspection.floorIndex + 1}`,
+    `voters       ${namesOrNone(inspection.voters)}`,
+    `learners     ${namesOrNone(inspection.learners)}`,
+    `members      ${namesOrNone(inspection.members)}`,
+    `primary      ${primary === null ? "none yet" : `${primary}, epoch ${epoch}`}`,
+    `end of WAL   ${describeWal(inspection)}${whyNoWal === undefined ? "" : `: ${withoutControls(whyNoWal)}`}`,
+    flaws.length === 0
+      ? "all checksums are correct"
+      : `BROKEN:\n${flaws.map((flaw) => `  ${withoutControls(flaw)}`).join("\n")}`,
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+function describeWal({ wal, lacks }: Inspection): string {
+  if (wal === undefined) return lacks === "witness" ? "none" : "unknown";
+  return `epoch ${wal.epoch}, ${formatPosition(wal)}${wal.isWriting ? ", and its primary still runs" : ""}`;
+}
+
+function renderComparison({ ranked, advice }: Comparison): string {
+  const table = renderTable(
+    ["member", "last term", "last index", "committed", "voter", "primary", "log", "WAL"],
+    ranked.map((each) => [
+      each.memberName,
+      String(each.lastTerm),
+      String(each.lastIndex),
+      String(each.commitIndex),
+      each.voters.includes(each.memberName) ? "yes" : "no",
+      each.primary === null ? "-" : `${each.primary}, epoch ${each.epoch}`,
+      each.flaws.length === 0 ? "whole" : "BROKEN",
+      describeWal(each),
+    ]),
+  );
+  return `${table}\n${withoutControls(advice)}\n`;
+}
+
+/** What is kept, what is lost, and what must be done elsewhere. */
+function renderPlan(plan: NewGroupPlan): string {
+  const part = (title: string, lines: readonly string[]) => [
+    title,
+    ...lines.map((line) => `  - ${withoutControls(line)}`),
+  ];
+  return `${[
+    `${plan.memberName} of cluster '${plan.clusterName}' (${plan.clusterId}) would become a new cluster of one member.`,
+    ...part("Kept:", plan.kept),
+    ...part("Lost:", plan.dropped),
+    ...part("To be done elsewhere:", plan.elsewhere),
+  ].join("\n")}\n`;
 }

@@ -1,7 +1,16 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
-import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
-import { POOL_MODES, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import {
+  describeModeChange,
+  isModeNotice,
+  TRANSACTION_POOLING_BREAKS,
+} from "../../cluster/pooler/mode-notices.ts";
+import {
+  DEFAULT_POOLER,
+  POOL_MODES,
+  type PoolerSpec,
+  type PoolMode,
+} from "../../cluster/pooler/pooler-spec.ts";
 import { RESET_IS_OFF } from "../../cluster/pooler/reset-default.ts";
 import { checkNames } from "../client/check-names.ts";
 import {
@@ -15,7 +24,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { numberFromOne, requireChange } from "../client/typed-values.ts";
+import { numberFromOne, requireChange, wholeNumber } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
@@ -28,8 +37,13 @@ import {
   renderGuards,
   resetOption,
 } from "./pooler-guards.ts";
-import { bodyOfChoice, foresee, type ModeChoice, renderMode, renderOwnModes } from "./pooler-modes.ts";
-import { budgetLines, reserveOption } from "./render-budget.ts";
+
+type Settings = PoolerDocument["settings"];
+
+/** A mode for the cluster, or with `role` for that role. Null takes a role's own mode back. */
+type ModeChoice =
+  | { readonly mode: PoolMode; readonly role?: undefined }
+  | { readonly mode: PoolMode | null; readonly role: string };
 
 type Host = PoolerDocument["hosts"][number];
 
@@ -234,4 +248,72 @@ function renderPoolers(document: PoolerDocument): string {
   ]
     .filter(Boolean)
     .join("\n");
+}
+
+// The modes of pooling on the command line.
+
+/** The part of the request. Only a member that shows `isModeChosen` knows that field. */
+function bodyOfChoice({ mode, role }: ModeChoice, { isModeChosen }: Settings) {
+  if (role !== undefined) return { roles: { [role]: { mode } } };
+  return { mode, ...(isModeChosen === false ? { isModeChosen: true } : {}) };
+}
+
+/** What the choice will do, before it is sent. The answer has the same, from the cluster as it is then. */
+function foresee({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument): string[] {
+  const before = modesOf(settings);
+  const after: PoolerSpec =
+    role === undefined
+      ? { ...before, mode }
+      : { ...before, roles: { ...before.roles, [role]: mode === null ? {} : { mode } } };
+  const notices = describeModeChange(
+    before,
+    after,
+    hosts.flatMap(({ pools }) => pools ?? []),
+  );
+  return [...new Set([...notices, ...(mode === "transaction" ? [TRANSACTION_POOLING_BREAKS] : [])])];
+}
+
+/** For the first line of `pooler show`. */
+function renderMode({ mode, isModeChosen }: Settings): string {
+  return `${mode} pooling${isModeChosen === false ? " (not chosen)" : ""}`;
+}
+
+/** A line for each mode that roles have as their own. */
+function renderOwnModes(settings: Settings): string[] {
+  const own = Object.entries(settings.roles ?? {}).filter(([, { mode }]) => mode !== undefined);
+  return [...Map.groupBy(own, ([, { mode }]) => mode)].map(
+    ([mode, roles]) =>
+      `${mode} pooling for ${roles
+        .map(([role]) => role)
+        .toSorted()
+        .join(", ")}`,
+  );
+}
+
+function modesOf({ mode, isModeChosen, roles = {} }: Settings): PoolerSpec {
+  const own = Object.entries(roles).flatMap(([role, { mode }]) =>
+    mode === undefined ? [] : [[role, { mode }]],
+  );
+  return {
+    ...DEFAULT_POOLER,
+    mode,
+    ...(isModeChosen === true ? { isChosen: true } : {}),
+    roles: Object.fromEntries(own),
+  };
+}
+
+/** The value of `--reserve`. @throws {InvalidArgumentError} */
+function reserveOption(text: string): number | "default" {
+  return text === "default" ? text : wholeNumber(text);
+}
+
+/** The line of `pooler show`. None without a pooler. */
+function budgetLines({ budget, hosts }: PoolerDocument): readonly string[] {
+  // A member of release 0.4.0 has no such field.
+  if (budget == null)
+    return hosts.length === 0 ? [] : ["connection budget: no pooler has counted the primary's connections"];
+  const { used, connections, available, maxConnections, privileged, reserve, own } = budget;
+  const taken = available < connections ? `, ${connections - available} taken by direct clients` : "";
+  const sum = `max_connections ${maxConnections} - privileged ${privileged} - reserve ${reserve} - poolers' own ${own}`;
+  return [`connection budget: ${used} of ${connections} connections in use${taken} (${sum})`];
 }

@@ -5,6 +5,7 @@ import { backupCommand } from "../backup/backup-commands.ts";
 import { withLookBack } from "../backup/look-back-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
 import { walCommand } from "../backup/wal-commands.ts";
+import { formatResult, outputOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { consoleCommand } from "../console/console-command.ts";
 import { explainCommand, failoverCommand, historyCommand } from "../failover/failover-commands.ts";
@@ -50,7 +51,6 @@ import { completeCommand } from "./completion-values.ts";
 import { explainWords } from "./other-words.ts";
 import { demoCommand, runCommand, superviseCommand } from "./process-commands.ts";
 import { runCommandLine, settle } from "./run-command-line.ts";
-import { versionCommand } from "./version-command.ts";
 
 const FIRST_MINUTES = `
 The first five minutes, on three hosts:
@@ -175,4 +175,17 @@ export function createProgram(
 /** Runs one command line (without the program's name), and returns the exit code. */
 export function runProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
   return runCommandLine(ports, argv, (own, finish) => createProgram(own, finish, argv));
+}
+
+/** `guacamole version` */
+function versionCommand(ports: CliPorts) {
+  return new Command("version")
+    .summary("print the version")
+    .description("Prints the version of this binary.")
+    .addOption(outputOption())
+    .addHelpText("after", "\nExample:\n  guacamole version --output json")
+    .action(({ output }) => {
+      const value = { version: ports.version };
+      ports.terminal.out(formatResult(output, value, ({ version }) => `guacamole ${version}\n`));
+    });
 }

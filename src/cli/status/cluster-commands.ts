@@ -19,9 +19,19 @@ import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "
 import { initFromFile } from "../spec/init-from-file.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
-import { CHECK_EXIT, checkStatus } from "./check-status.ts";
-import { colorStatus } from "./color-status.ts";
-import { renderStatus, renderVerdict } from "./render-status.ts";
+import { renderHeadline, renderStatus, renderVerdict, worstOf } from "./render-status.ts";
+
+const COLORS = { red: 31, green: 32, yellow: 33 } as const;
+
+/** States in which nothing has to be done. */
+const GOOD_STATES: readonly string[] = ["running", "streaming", "delayed", "voting"];
+
+const CHECK_EXIT = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
+
+interface Checked {
+  readonly severity: keyof typeof CHECK_EXIT;
+  readonly text: string;
+}
 
 const WATCH_MS = 1_000;
 /** Moves the cursor home, and clears the screen. */
@@ -152,4 +162,45 @@ async function watchOnce(
     if (error instanceof CliError && error.exitCode === EXIT.unreachable) return `${error.message}\n`;
     throw error;
   }
+}
+
+// `guacamole status --check`: one line and an exit code, as Nagios and its relatives expect them of a plugin.
+
+/** Whatever keeps the status from being read is `unknown`, because PostgreSQL may work where guacamole does not answer. */
+export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<Checked> {
+  try {
+    const cluster = await read();
+    // Only members that list every warning send this field.
+    if (cluster.recentFailover === undefined)
+      return { severity: "unknown", text: `${cluster.freshness.answeredBy} runs a release before 0.6.0.` };
+    return worstOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
+  } catch (error) {
+    if (error instanceof CliError) return { severity: "unknown", text: error.message };
+    throw error;
+  }
+}
+
+/** `renderStatus` for a terminal: green is as it should be, yellow needs a look, red puts data or service at risk. */
+export function colorStatus(cluster: ClusterDocument, isVerbose = false): string {
+  const troubled = cluster.members.filter(({ state }) => !GOOD_STATES.includes(state));
+  const critical = cluster.warnings.filter(({ severity }) => severity === "critical");
+  const red = ["CRITICAL: ", ...critical.map(({ text }) => `warning: ${text}`)];
+  const yellow = ["WARNING: ", "warning: ", ...troubled.map(({ name }) => `${name} `)];
+  const headline = renderHeadline(cluster);
+  const painted = (line: string) => {
+    if (line === headline) return paint(colorOf(cluster), line);
+    if (red.some((start) => line.startsWith(start))) return paint("red", line);
+    return yellow.some((start) => line.startsWith(start)) ? paint("yellow", line) : line;
+  };
+  return renderStatus(cluster, isVerbose).split("\n").map(painted).join("\n");
+}
+
+function colorOf(cluster: ClusterDocument): keyof typeof COLORS {
+  const worst = worstOf(cluster);
+  if (worst?.severity === "critical") return "red";
+  return worst !== null || cluster.raft.leader === null || cluster.pauses.length > 0 ? "yellow" : "green";
+}
+
+function paint(color: keyof typeof COLORS, text: string): string {
+  return `\u001b[${COLORS[color]}m${text}\u001b[0m`;
 }

@@ -2,6 +2,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
+import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { type CheckedWal, commandMarkOf } from "../../cluster/backup/checked-wal.ts";
@@ -14,14 +15,32 @@ import {
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
 import { standingsOf } from "../../cluster/backup/faults.ts";
+import { isOnHistory } from "../../cluster/backup/histories.ts";
 import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type ClusterState, type Lineage, memberName } from "../../cluster/state.ts";
+import { type ClusterState, type Lineage, memberName, type ReplacedHistory } from "../../cluster/state.ts";
 import { carriedOver, oldestRestorable, place, timelineOfSegment } from "./check-archive.ts";
-import { isFull, neededBackups } from "./needed-backups.ts";
 import { withoutUnseenJump } from "./steady-clock.ts";
+
+interface NeedView {
+  readonly retention: Retention;
+  /** Oldest first. */
+  readonly backups: readonly Backup[];
+  readonly history: Lineage;
+  readonly replaced: readonly ReplacedHistory[];
+  /** Whether a backup of the present history may take the place of older ones. */
+  readonly isSound: (backup: Backup) => boolean;
+  readonly nowMs: number;
+}
+
+interface Needs {
+  /** By name. */
+  readonly reasons: ReadonlyMap<string, KeepReason>;
+  /** These backups alone fulfil the retention. Otherwise older ones may be needed that nobody sees now, and so may all WAL. */
+  readonly isFulfilled: boolean;
+}
 
 export interface RetentionView {
   readonly state: ClusterState;
@@ -362,4 +381,49 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
     if (work !== null || isRemoving) return busy(name, work ?? "removal");
   }
   return state.reign?.lineage == null || state.reign.fence !== null ? NO_PRIMARY : null;
+}
+
+// Which of a cluster's backups a retention needs, and why.
+
+function neededBackups(view: NeedView): Needs {
+  const { retention, backups, history, replaced, isSound, nowMs } = view;
+  const reasons = new Map<string, KeepReason>();
+  const keep = (reason: KeepReason, kept: readonly Backup[]) => {
+    for (const { name } of kept) if (!reasons.has(name)) reasons.set(name, reason);
+  };
+  const present = backups.filter((each) => isOn(each, history));
+  let isCovered = true;
+  if (retention.windowMs !== undefined) {
+    const startMs = nowMs - retention.windowMs;
+    const coverAt = present.findLastIndex((each) => each.endedAtMs <= startMs && isSound(each));
+    // Nobody checks the WAL of a replaced history, so none of its backups takes the place of another.
+    const reaching = replaced.filter(({ untilMs }) => untilMs > startMs);
+    isCovered = coverAt >= 0 && reaching.length === 0;
+    keep(
+      "window",
+      backups.filter(({ endedAtMs }) => endedAtMs > startMs),
+    );
+    keep("cover", present.slice(Math.max(0, coverAt)));
+    keep(
+      "replaced-history",
+      backups.filter((each) => reaching.some((old) => isOn(each, old))),
+    );
+  }
+  const wanted = retention.fullBackups ?? 1;
+  const counted = present.filter((each) => isFull(each) && isSound(each)).slice(-wanted);
+  const [oldest] = counted.length === wanted ? counted : [];
+  keep(retention.fullBackups === undefined ? "newest" : "count", counted);
+  keep("newest", backups.slice(oldest === undefined ? 0 : backups.indexOf(oldest)).filter(isFull));
+  for (const set of setsOf(backups)) if (set.some(({ name }) => reasons.has(name))) keep("chain", set);
+  return { reasons, isFulfilled: isCovered && oldest !== undefined };
+}
+
+/** Whether it builds on no other backup. */
+function isFull({ type = "full" }: Backup): boolean {
+  return type === "full";
+}
+
+/** As a restore judges it (`chooseBackup`). */
+function isOn({ end, startWal }: Backup, history: Lineage): boolean {
+  return isOnHistory(end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn }, history);
 }

@@ -11,16 +11,41 @@ import { readTextFile } from "../../cli/client/read-text.ts";
 import { poolerMessages } from "../../cluster/monitoring/pooler-messages.ts";
 import { serverMessages } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
-import type { Environment, MemberConfig, PostgresConfig } from "../../config/config.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
+import {
+  type Environment,
+  environmentName,
+  type MemberConfig,
+  type PostgresConfig,
+  parseToml,
+} from "../../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../../config/config-file.ts";
+import { KEYS } from "../../config/config-keys.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "../../postgres/log-ends.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { runProgram } from "../../system/program.ts";
-import { shownConfig } from "./shown-config.ts";
 import { type Content, type Source, supportFile } from "./support-file.ts";
+
+/** Every other key is masked, so a new one is hidden until it is named here. */
+const HARMLESS = new RegExp(
+  `^(?:${[
+    "name|data-dir|init|cluster\\.(?:name|members|size|backup)|supervisor\\.socket|watchdog\\.(?:mode|device)",
+    "(?:api|peer|postgres)\\.(?:listen|advertise|(?:certificate|health)-listen|certificate-names|user|[a-z-]+-(?:dir|file))",
+    "pooler\\.(?:enabled|listen|advertise|program|first-mode)|site\\.use-proxy",
+    "hooks\\.(?:timeout-seconds|attempts)|audit\\.syslog(?:-facility|-ca-file)?",
+    "notify\\.(?:events|min-severity|webhook-(?:secret|ca)-file)",
+    "tags\\.(?:witness|failover-priority|no-failover|no-sync|clone-source|zone|no-load-balance)",
+  ].join("|")})$`,
+);
+
+interface ShownConfig {
+  readonly text: string;
+  /** The masked values, to look for them in logs. */
+  readonly secrets: readonly string[];
+}
 
 /** More than a file may have, because statements are left out of it. */
 const POSTGRES_LOG_BYTES = 8 * FILE_BYTES_MAX;
@@ -177,4 +202,39 @@ async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
   const end = await readLogEnd(await collectorFiles(path), POSTGRES_LOG_BYTES);
   if (end === null) throw new Error(`${path} does not exist`);
   return { text: serverMessages(end.text, format), note: noteOf(end.isCut) };
+}
+
+// The host's file for a support bundle. It is written anew from its keys, because comments may hold secrets.
+
+/** The keys of the file, and those that the environment sets. */
+export function shownConfig(fileText: string, environment: Environment): ShownConfig {
+  const tree = parseToml(fileText);
+  const secrets: string[] = [];
+  const line = (name: string, key: string, value: unknown): string => {
+    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS.test(key) || isProgram(key, value));
+    if (!isHarmless && key !== "tags.custom")
+      secrets.push(...[value].flat().filter((each) => typeof each === "string"));
+    return `${name} = ${JSON.stringify(isHarmless ? value : MASK)}\n`;
+  };
+  const inFile = tree.ok
+    ? flat(tree.value, "").map(([key, value]) => line(key, key, value))
+    : [`# The file is not valid TOML (${/^line \d+/.exec(tree.error)?.[0] ?? "nested too deeply"}).\n`];
+  const inEnvironment = Object.keys(KEYS).flatMap((key) => {
+    const value = environment[environmentName(key)];
+    return value === undefined ? [] : [line(`# ${environmentName(key)}`, key, value)];
+  });
+  return { text: [...inFile, ...inEnvironment].join(""), secrets };
+}
+
+/** A hook is the path of a program. With arguments it is not valid, and they may be secrets. */
+function isProgram(key: string, value: unknown): boolean {
+  return key.startsWith("hooks.") && /^\/[\w./-]+$/.test(String(value));
+}
+
+function flat(table: object, prefix: string): readonly (readonly [string, unknown])[] {
+  return Object.entries(table).flatMap(([key, value]) =>
+    typeof value === "object" && value !== null && !Array.isArray(value)
+      ? flat(value, `${prefix}${key}.`)
+      : [[`${prefix}${key}`, value] as const],
+  );
 }

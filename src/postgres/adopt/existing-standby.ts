@@ -1,6 +1,6 @@
 /** Compares the data of a standby that another manager, or nobody, has run with the cluster's primary. Changes nothing. */
-
-import { closeSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_TIMELINE } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
@@ -10,10 +10,20 @@ import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
 import { readDataTrace } from "../failover/data-trace.ts";
 import { psql } from "../psql.ts";
-import { segmentsIn } from "../wal/wal-pages.ts";
-import { hasRecordAt } from "../wal/wal-records.ts";
+import { countWritten, segmentsIn, sortWal } from "../wal/wal-pages.ts";
+import { hasRecordAt, wholeOfPage } from "../wal/wal-records.ts";
 import { openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
-import { newestPieces, type WalPiece } from "./wal-tail.ts";
+
+/** The beginning of a page, as far as it will not change. */
+interface WalPiece {
+  readonly lsn: Lsn;
+  readonly bytes: number;
+  readonly hash: string;
+  /** It has a commit or a checkpoint, and so a time: no other history has the same bytes by chance. */
+  readonly isDated: boolean;
+}
+
+const PAGES = 2;
 
 export interface ReadStandby {
   readonly data: StandbyData;
@@ -100,4 +110,39 @@ function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): 
   const piece = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
   return `SELECT coalesce(bool_or(encode(sha256(${piece}), 'hex') = '${hash}')::text, '${GONE}')
     FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`;
+}
+
+// The newest WAL in a directory, as bytes that every server with the same history has, too.
+
+/** The last two pages that were begun, the newest first. A standby that was just made may have only one. */
+function newestPieces(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly WalPiece[] {
+  const pieces: WalPiece[] = [];
+  for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
+    const { name, startLsn } = segment;
+    if (pieces.length === PAGES) break;
+    // The same segment of an earlier timeline.
+    if (pieces.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
+    const file = openIfThere(join(walDirectory, name));
+    if (file === null) continue;
+    try {
+      const written = countWritten(walDirectory, file, segment, form);
+      for (let page = written - 1; page >= 0 && pieces.length < PAGES; page -= 1)
+        pieces.push(pieceAt(file, page * form.pageBytes, startLsn, form));
+    } finally {
+      closeSync(file);
+    }
+  }
+  return pieces;
+}
+
+function pieceAt(file: number, at: number, startLsn: Lsn, form: WalForm): WalPiece {
+  const { bytes, isDated } = wholeOfPage(file, at, startLsn, form);
+  const contents = Buffer.alloc(bytes);
+  readSync(file, contents, 0, bytes, at);
+  return {
+    lsn: (startLsn + at) as Lsn,
+    bytes,
+    hash: createHash("sha256").update(contents).digest("hex"),
+    isDated,
+  };
 }

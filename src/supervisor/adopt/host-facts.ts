@@ -1,14 +1,50 @@
-import { ok } from "../../base/result.ts";
-import type { HostFacts, Needs } from "../../cluster/adopt/host.ts";
+import { accessSync, constants, existsSync, readdirSync, readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+import { dirname, join, resolve } from "node:path";
+import { parseJson } from "../../base/nesting.ts";
+import { ok, type Result } from "../../base/result.ts";
+import { tlsSetting } from "../../cluster/adopt/certificates.ts";
+import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
+import type { Equipment, HostFacts, Needs } from "../../cluster/adopt/host.ts";
+import type { ReplicationFacts } from "../../cluster/adopt/replication-facts.ts";
+import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
+import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import { ask } from "../../postgres/adopt/existing-server.ts";
 import { isGuarded } from "../../postgres/adopt/start-guard.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../system/program.ts";
+import { type CertificateSummary, summariesOf } from "../identity/tls-files.ts";
 import type { Parts } from "../parts.ts";
+import { readPidFile } from "../postmaster.ts";
+import type { StatePaths } from "../state-directory.ts";
 import { lostEnvironment } from "./environment.ts";
-import { readEquipment } from "./equipment.ts";
 import type { ExistingData } from "./existing-data.ts";
 import { readPatroni } from "./patroni-files.ts";
-import { readReplicationFacts } from "./replication-facts.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
-import { readTlsFacts } from "./tls-facts.ts";
+
+/**
+ * A WAL receiver's name is `application_name` of its connection string, else `cluster_name`, else `walreceiver`. The role `postgres` may
+ * have a `synchronous_commit` of its own, which hides the server's in `pg_settings`.
+ */
+const QUERY = `
+  SELECT json_build_object(
+    'synchronousStandbyNames', current_setting('synchronous_standby_names'),
+    'synchronousCommit', (SELECT CASE WHEN source IN ('global', 'database', 'user', 'database user')
+        THEN coalesce((SELECT lower(setting) FROM pg_file_settings
+          WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1), 'on')
+        ELSE setting END
+      FROM pg_settings WHERE name = 'synchronous_commit'),
+    'delayMs', (SELECT setting::int FROM pg_settings WHERE name = 'recovery_min_apply_delay'),
+    'port', current_setting('port')::int,
+    'receiver', (SELECT json_build_object('host', sender_host, 'port', sender_port, 'name', coalesce(
+        substring(conninfo FROM '(?:^| )application_name=([^ ]+)'),
+        nullif(current_setting('cluster_name'), ''), 'walreceiver'))
+      FROM pg_stat_wal_receiver WHERE sender_host IS NOT NULL),
+    'senders', (SELECT coalesce(json_agg(json_build_object('name', r.application_name, 'address', host(r.client_addr),
+        'isStandby', r.replay_lsn IS NOT NULL AND NOT EXISTS (
+          SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical'),
+        'isSynchronous', r.sync_priority > 0) ORDER BY r.application_name), '[]')
+      FROM pg_stat_replication AS r))::jsonb`;
 
 /** What this host says for the plan of a takeover. Changes nothing. */
 export async function readHostFacts(
@@ -35,4 +71,110 @@ export async function readHostFacts(
       : null,
     former: await existing.formerWays(server.ok ? server.value.configFile : undefined),
   };
+}
+
+/** Null: no server runs in the directory, or it lets nobody in; `HostFacts.server` says which. */
+async function readReplicationFacts(
+  binDirectory: string,
+  dataDirectory: string,
+): Promise<ReplicationFacts | null> {
+  const socket = readPidFile(dataDirectory)?.socket ?? null;
+  const read = socket === null ? null : await ask(binDirectory, socket, [QUERY]);
+  if (read?.ok !== true) return null;
+  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map((each) => each.address));
+  // The server's own answer to our own query: its form is known.
+  const facts = parseJson(read.value.lines[0] ?? "") as Omit<ReplicationFacts, "addresses">;
+  return { ...facts, addresses: addresses.sort() };
+}
+
+/** @param server null: none was read here. */
+function readTlsFacts(server: ExistingServer | null, paths: StatePaths, offered: OwnTlsInUse): TlsFacts {
+  const { dataDirectory } = paths;
+  return {
+    former: server === null || tlsSetting(server, "ssl") === "off" ? null : formerTls(server, dataDirectory),
+    offered,
+    places: {
+      certificate: paths.certificateFile,
+      key: paths.keyFile,
+      authorities: paths.caFile,
+      revocations: paths.revocationsFile,
+    },
+    dataDirectory,
+  };
+}
+
+function formerTls(server: ExistingServer, dataDirectory: string): FormerTls {
+  const [caFile = null, crlFile = null, crlDirectory = null] = (
+    ["ssl_ca_file", "ssl_crl_file", "ssl_crl_dir"] as const
+  )
+    .map((name) => tlsSetting(server, name))
+    .map((value) => (value === "" ? null : resolve(dataDirectory, value)));
+  const certificateFile = resolve(dataDirectory, tlsSetting(server, "ssl_cert_file"));
+  return {
+    certificateFile,
+    keyFile: resolve(dataDirectory, tlsSetting(server, "ssl_key_file")),
+    caFile,
+    crlFile,
+    crlDirectory,
+    issuer: readSummaries(certificateFile)?.[0]?.issuer ?? null,
+    authorities: caFile === null ? [] : (readSummaries(caFile)?.map(({ sha256 }) => sha256) ?? null),
+  };
+}
+
+function readSummaries(file: string): readonly CertificateSummary[] | null {
+  try {
+    return summariesOf(readFileSync(file, "utf8"));
+  } catch {
+    // It may have been removed since the server read it. The plan says that it is not known.
+    return null;
+  }
+}
+
+/** What this host has of the things that the primary's data needs. */
+export async function readEquipment(
+  programs: Result<Pick<Installation, "binDirectory">, string>,
+  dataDirectory: string,
+  directories: readonly string[],
+): Promise<Equipment> {
+  const asked = programs.ok
+    ? await runProgram({
+        command: [join(programs.value.binDirectory, "pg_config"), "--sharedir"],
+        deadlineMs: BRIEF_MS_MAX,
+      })
+    : programs;
+  const place = asked.ok ? join(asked.value.stdout.trim(), "extension") : null;
+  const files = place !== null && existsSync(place) ? readdirSync(place) : null;
+  return {
+    extensions: files?.flatMap((file) => /^(.+)\.control$/.exec(file)?.[1] ?? []) ?? null,
+    closedDirectories: directories.filter((directory) => !mayCreateIn(directory)),
+    whyNoPrograms: programs.ok ? null : programs.error,
+    unreadable: existsSync(dataDirectory) ? unreadableIn(dataDirectory) : [],
+  };
+}
+
+/** People leave their files at the top, or in a directory of their own. PostgreSQL's directories may have millions. */
+function unreadableIn(directory: string): readonly string[] {
+  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
+    if (entry.isSymbolicLink() || /^(?:base|global|pg_\w+|postmaster\.pid)$/.test(entry.name)) return [];
+    if (!mayAccess(path, constants.R_OK | (entry.isDirectory() ? constants.X_OK : 0)))
+      return existsSync(path) ? [path] : [];
+    return entry.isDirectory() ? unreadableIn(path) : [];
+  });
+}
+
+/** A clone makes the directories that are missing. */
+function mayCreateIn(directory: string): boolean {
+  if (!existsSync(directory) && dirname(directory) !== directory) return mayCreateIn(dirname(directory));
+  return mayAccess(directory, constants.W_OK | constants.X_OK);
+}
+
+function mayAccess(path: string, mode: number): boolean {
+  try {
+    accessSync(path, mode);
+    return true;
+  } catch {
+    // By its mode, or by a mount that is read-only.
+    return false;
+  }
 }

@@ -2,7 +2,16 @@
  * All of a rehearsal that touches its disk, in a process of its own. That disk may hang, and with it whichever thread calls it.
  * The job comes on standard input, and each line of standard output is a piece of news (`rehearsal-process.ts`).
  */
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statfsSync, writeSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { assert, defined } from "../../base/assert.ts";
@@ -12,23 +21,30 @@ import { formatDuration } from "../../base/duration.ts";
 import type { Log, LogFields } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
+import { quoted } from "../../cluster/backup/archive-setting.ts";
 import type { CopyRequest, LookBackReport, SearchRequest } from "../../cluster/backup/look-back.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { lackOf } from "../../cluster/status/disk-room.ts";
 import type { AskedServer } from "../../postgres/backup/ask-catalog.ts";
+import { SERVER } from "../../postgres/backup/check-copy.ts";
+import { instructionsFor } from "../../postgres/backup/copy-instructions.ts";
 import { FaultFound } from "../../postgres/backup/fault-found.ts";
-import { readControlData } from "../../postgres/control-data.ts";
+import { startSealed } from "../../postgres/backup/recover-backup.ts";
+import { controlOf, readControlData } from "../../postgres/control-data.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { directoryId, rehearsedPostgresIn, signalOwn } from "../../system/own-processes.ts";
 import { Programs } from "../programs.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
-import { openCopy } from "./open-copy.ts";
-import { type RehearsalRun, rehearse } from "./rehearse.ts";
-import { type CopyOptions, removeCopy } from "./restore-copy.ts";
+import { copyOf, inOwnPlace, NO_SPOOL, type RehearsalRun, rehearse, withOwnSpool } from "./rehearse.ts";
+import { CommandFailed, type CopyOptions, copyBackup, removeCopy, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
+import { recoverCopy } from "./restore-recovery.ts";
 import { searchWal } from "./search-wal.ts";
+
+/** A write that was meant for the cluster fails here. */
+const SETTINGS = { ...SERVER, cluster_name: "guacamole-copy", default_transaction_read_only: "on" };
 
 /** It has one of the three. */
 export type WorkRequest = Partial<{ rehearsal: RehearsalRequest; copy: CopyRequest; search: SearchRequest }>;
@@ -219,4 +235,39 @@ function requireRoom(place: string, bytes: number): void {
   const left = lack === "bytes" ? renderBytes(freeBytes) : `${ffree} inodes`;
   const what = bytes === 0 ? "it was stopped" : `the copy takes about ${renderBytes(bytes)}`;
   throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
+}
+
+// Recovers a backup to a target, and runs that copy until its time limit. Its server is sealed off like a restore test's, and only
+// PostgreSQL's system user reaches its socket. The copy lies where no restore looks, so it can never become the cluster's data.
+
+/** @param live the member's own server. @returns how the copy has ended. @throws {Error} with the reason. */
+async function openCopy(run: RehearsalRun, live: AskedServer, request: CopyRequest): Promise<string> {
+  const { paths, clock, signal, onProgress } = run;
+  const options = inOwnPlace(run);
+  const logFile = join(paths.stateDirectory, "copy.log");
+  await copyBackup(options, withOwnSpool(request.source), signal).catch((error: unknown) => {
+    if (!(error instanceof CommandFailed)) throw error;
+    // The output may have a key in it, and every viewer reads the message.
+    writeFileSync(logFile, `${error.output}\n`, { mode: 0o600 });
+    throw new Error(`${error.message}. ${logFile} has its output`);
+  });
+  if (request.skipsVerify !== true) await verifyCopy(options, request.source, signal);
+  onProgress("recovering");
+  // The member's own WAL makes up for what is not archived yet.
+  const own = `cp ${quoted(join(paths.dataDirectory, "pg_wal"))}/%f %p 2>/dev/null`;
+  const restoreCommand = `(${NO_SPOOL}${request.restoreCommand}\n) || ${own}`;
+  const { reached, missing } = await recoverCopy(options, { ...request, restoreCommand }, signal);
+  // The passwords and roles of that time count for nothing: the permissions of the socket decide.
+  const access = { hba: "local all postgres trust", logFile, settings: SETTINGS };
+  await using server = startSealed(copyOf(run, await controlOf(live, paths.restoreDirectory)), access);
+  if (await server.untilReady(clock)) {
+    const copy = { ...live, socket: { directory: paths.stateDirectory, port: Number(SERVER.port) } };
+    const instructions = await instructionsFor(copy, live, request);
+    const [until, over] = [new Date(clock.wallMs() + request.forMs).toISOString(), new AbortController()];
+    const lack = missing === null ? "" : `; accepted as missing: ${missing}`;
+    onProgress("open", `the copy is open until ${until}: ${reached}${lack}`, instructions);
+    await Promise.race([server.ended, clock.sleep(request.forMs, over.signal)]).finally(() => over.abort());
+  }
+  if (!server.isRunning) throw new Error(`the copy's PostgreSQL has stopped; ${logFile} says why`);
+  return "the copy was removed at its time limit";
 }

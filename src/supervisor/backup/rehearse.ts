@@ -1,23 +1,34 @@
 /** The steps of a rehearsal, up to the removal of its copy: those of a restore, and the checks. */
-
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { segmentName } from "../../base/wal-names.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
-import { FaultFound, isUnreplayable, pgbackrestEvidence } from "../../postgres/backup/fault-found.ts";
-import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import {
+  FaultFound,
+  isUndecodable,
+  isUnreplayable,
+  pgbackrestEvidence,
+} from "../../postgres/backup/fault-found.ts";
+import { type Miss, runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
+import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import { LATER_TABLESPACE } from "../../postgres/backup/recovery-log.ts";
 import { walFaultIn } from "../../postgres/backup/wal-fault.ts";
 import { type ControlData, controlOf } from "../../postgres/control-data.ts";
-import { fetcherOf, isLost } from "./lost-wal.ts";
+import { isNotFound, NO_TIMELINE } from "./archive-end.ts";
 import { CommandFailed, type CopyOptions, copyBackup } from "./restore-copy.ts";
 import { recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
+
+/** @returns the size of the file, or how `restore_command` ended without it. */
+type Fetcher = (name: string) => Promise<number | Miss>;
+
+const FETCHED = "fetched-wal";
 
 export interface RehearsalRun extends CopyOptions {
   /** It holds the copy, and nothing else. */
@@ -187,4 +198,34 @@ async function failureOfRecovery(
     "wal",
     `${what}. ${printed}. Put a good copy of that file into the archive, or ${NEW_BACKUP}`,
   );
+}
+
+// Tells a file that the archive has lost from one that was out of reach. To PostgreSQL both are the end of the WAL.
+
+/** The files go into `copy`, which is thrown away. The command runs in `dataDirectory`. */
+function fetcherOf(command: string, copy: string, signal: AbortSignal, dataDirectory = copy): Fetcher {
+  const [restoreCommand, file] = [withAbsolutePath(command, copy), join(copy, FETCHED)];
+  mkdirSync(copy, { recursive: true, mode: 0o700 });
+  return async (wal) => {
+    rmSync(file, { force: true });
+    const miss = await runRestoreCommand({ dataDirectory, restoreCommand, wal, path: FETCHED, signal });
+    signal.throwIfAborted();
+    return miss ?? statSync(file, { throwIfNoEntry: false })?.size ?? { exitCode: 0, said: "" };
+  };
+}
+
+/**
+ * Asks for `file` once more. It is lost if it is cut short, does not decompress, or gets the answer for a name that no archive has, while
+ * `lastWal` comes whole before and afterwards: storage that is not mounted says "not found" of every name.
+ */
+async function isLost(ask: Fetcher, file: string, lastWal: string, segmentBytes: number): Promise<boolean> {
+  const isArchiveThere = async () => (await ask(lastWal)) === segmentBytes;
+  if (!(await isArchiveThere())) return false;
+  const isHistory = file.endsWith(".history");
+  const answer = await ask(file);
+  if (typeof answer === "number") return !isHistory && answer !== segmentBytes && isArchiveThere();
+  if (isUndecodable(answer.said)) return true;
+  const never = isHistory ? historyFileName(NO_TIMELINE) : segmentName(NO_TIMELINE, 0 as Lsn, segmentBytes);
+  const absent = await ask(never);
+  return typeof absent !== "number" && isNotFound(answer, absent) && isArchiveThere();
 }

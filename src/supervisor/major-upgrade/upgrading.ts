@@ -5,6 +5,7 @@
 
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { unreachable } from "../../base/assert.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
@@ -13,20 +14,22 @@ import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { UPGRADED_DATA } from "../../cluster/member.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
+import { shellCommand } from "../../postgres/backup/pgbackrest.ts";
 import { markDataDirectory, readMarker } from "../../postgres/data-directory.ts";
 import { removeLent, requireMovable } from "../../postgres/major-upgrade/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major-upgrade/pg-upgrade.ts";
+import { analyzePartitioned, superuserAt } from "../../postgres/major-upgrade/survey-server.ts";
+import { runProgram } from "../../system/program.ts";
 import { withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import { killServersIn } from "../process/left-program.ts";
 import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { check } from "./check-step.ts";
-import { complete } from "./complete-step.ts";
 import { relinkOwn, upgrade } from "./data-steps.ts";
 import { PieceExchange } from "./piece-exchange.ts";
 import { rehearse } from "./trial-steps.ts";
-import type { StepResult, UpgradeJob } from "./upgrade-job.ts";
+import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 import {
   endServersIn,
   presentWalOf,
@@ -37,6 +40,10 @@ import {
   type UpgradePlaces,
   upgradePlaces,
 } from "./upgrade-places.ts";
+
+/** From this major on `pg_upgrade` brings most statistics along. */
+const KEEPS_STATISTICS_FROM = 18;
+const JOBS_MAX = 4;
 
 export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
   /** A step has ended. */
@@ -282,4 +289,33 @@ export class Upgrading {
       "hex",
     );
   }
+}
+
+// What is left to do on the first primary of another major.
+
+/** pgBackRest's stanza is left to `StanzaLoop`, which also serves a site that follows. */
+async function complete(job: UpgradeJob): Promise<StepResult> {
+  if (job.request.isRollback === true) return { notes: [] };
+  const problem = await analyze(job);
+  if (problem !== null) throw new Error(problem);
+  return { notes: ["Its tables are analyzed"] };
+}
+
+/** @returns the problem. */
+async function analyze(job: UpgradeJob): Promise<string | null> {
+  const server = serverOf(job);
+  const command = [
+    join(server.binDirectory, "vacuumdb"),
+    ...[`--host=${server.socketDirectory}`, `--port=${server.port}`, "--username=postgres"],
+    ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
+    ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
+  ];
+  const done = await runProgram({ command, environment: superuserAt(server), ...job.program });
+  if (!done.ok)
+    return `planner statistics are missing until this command succeeds: ${shellCommand(command)} (${done.error.message})`;
+  return analyzePartitioned(server).then(
+    () => null,
+    (error: unknown) =>
+      `partitioned tables have no statistics until you run ANALYZE for them (${messageOf(error)})`,
+  );
 }

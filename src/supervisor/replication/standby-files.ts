@@ -1,5 +1,5 @@
 /** How far a running standby is, by its WAL files and its processes. It takes no session, so nothing that a standby replays can block it. */
-
+import { statSync } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -7,12 +7,19 @@ import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/l
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
+import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
+import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import { type ControlData, formOf } from "../../postgres/control-data.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
-import { endOfReplay } from "../../postgres/wal/replay-end.ts";
-import { ancestorsIn, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
-import { endTornRecord } from "../../postgres/wal/torn-record.ts";
+import { endOfReplay, readChain } from "../../postgres/wal/replay-end.ts";
+import {
+  ancestorsIn,
+  isPlaceholder,
+  newestHistory,
+  readAncestors,
+} from "../../postgres/wal/timeline-history.ts";
+import { endTornRecord, missingPageOf } from "../../postgres/wal/torn-record.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
 import type { Parts } from "../parts.ts";
@@ -21,11 +28,20 @@ import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
-import { findObstacle } from "./find-obstacle.ts";
 import type { Look } from "./wal-reach.ts";
 
 /** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
 const READ_MS_MAX = 1_000;
+
+/** What PostgreSQL says of a standby, and when its server was started, by the host's wall clock. */
+interface StandingStandby {
+  readonly dataDirectory: string;
+  readonly startedAtMs: number;
+  /** The newest timeline of which it has a segment. */
+  readonly timeline: TimelineId;
+  readonly replayedLsn: Lsn;
+  readonly receivedLsn: Lsn;
+}
 
 export class StandbyFiles {
   readonly #parts: Parts;
@@ -190,4 +206,43 @@ async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | nul
   const descriptors = await readdir(`/proc/${pid}/fd`).catch(() => []);
   const paths = await Promise.all(descriptors.map((fd) => readlink(`/proc/${pid}/fd/${fd}`).catch(() => "")));
   return paths.flatMap((path) => parseWalSegment(basename(path), segmentBytes)?.startLsn ?? [])[0] ?? null;
+}
+
+// Reads from a running standby's WAL files why its replay stands still. It only reads.
+
+/** Null: the files show no obstacle. @throws errors of the file system, since a file that cannot be read is no evidence. */
+async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Promise<ReplayObstacle | null> {
+  const { dataDirectory, timeline, replayedLsn, receivedLsn } = standby;
+  const newest = newestHistory(dataDirectory) ?? timeline;
+  const ancestors = readAncestors(dataDirectory, newest);
+  if (aimsAtLostTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
+  if (receivedLsn <= replayedLsn) return null;
+  const damage = { kind: "damaged-wal", atLsn: replayedLsn } as const;
+  // PostgreSQL tests the first page of a segment whenever it opens the file, also to read a later page.
+  if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null) return damage;
+  // A record of which the rest has not arrived may have a gigabyte, so its checksum is not computed in vain.
+  const missingLsn = await missingPageOf(pages, replayedLsn);
+  if (missingLsn === null || missingLsn < receivedLsn)
+    return (await readChain(pages, replayedLsn, () => false)) === null ? damage : null;
+  const isAtFork = ancestors.some((each) => each.timeline === timeline && each.endLsn === replayedLsn);
+  return isAtFork && (await pages.at(missingLsn)) === null ? { kind: "torn-record" } : null;
+}
+
+/**
+ * The standby has the history of a later timeline that the newest one does not descend from, so it has aimed at that one. A server that was
+ * started after the newest history arrived aims at the newest.
+ */
+function aimsAtLostTimeline(
+  { dataDirectory, startedAtMs, timeline }: StandingStandby,
+  newest: TimelineId,
+  ancestors: readonly Ancestor[],
+): boolean {
+  const pathOf = (each: number) => join(dataDirectory, "pg_wal", historyFileName(each as TimelineId));
+  const statOf = (each: number) => statSync(pathOf(each), { throwIfNoEntry: false });
+  for (let later = timeline + 1; later < newest; later += 1) {
+    const isAncestor = ancestors.some((each) => each.timeline === later);
+    if (!isAncestor && statOf(later) !== undefined && !isPlaceholder(pathOf(later)))
+      return (statOf(newest)?.mtimeMs ?? 0) > startedAtMs;
+  }
+  return false;
 }

@@ -11,11 +11,26 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { HEALTH_CHECKS, statusCodeOf } from "../../cluster/status/health.ts";
-import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
+import type { HealthNotice, HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
+import { steerConnections } from "../process/libc.ts";
 import { NextRelease } from "../process/next-release.ts";
 import { ConnectionLimit } from "./connection-limit.ts";
-import { giveConnectionsTo, type Listener, openSharedPort, type SharedPort } from "./shared-port.ts";
 import { type KnownAlone, viewAlone } from "./view-alone.ts";
+
+interface SharedPortOptions {
+  readonly hostname: string;
+  readonly port: number;
+  /** Null: without TLS. */
+  readonly certificates: readonly PortCertificate[] | null;
+  readonly answer: (request: Request) => Response | Promise<Response>;
+}
+
+interface SharedPort {
+  close(): void;
+}
+
+/** Who gets the connections to a port that two processes listen on: whoever came first, or second. One that is alone gets all. */
+type Listener = "first" | "second";
 
 export interface HealthResponderOptions {
   readonly clock: Clock;
@@ -229,4 +244,26 @@ function memberIsAway(): Response {
   };
   const headers = { "content-type": "application/problem+json", "retry-after": "1", connection: "close" };
   return new Response(`${JSON.stringify(problem)}\n`, { status: 503, headers });
+}
+
+/**
+ * Listens on a port beside another process of the same system user (`SO_REUSEPORT`).
+ *
+ * @throws where another user's process is there, or one that does not share.
+ */
+function openSharedPort({ hostname, port, certificates, answer }: SharedPortOptions): SharedPort {
+  const server = Bun.serve({
+    hostname,
+    port,
+    reusePort: true,
+    development: false,
+    ...(certificates === null ? {} : { tls: [...certificates] }),
+    fetch: answer,
+  });
+  return { close: () => void server.stop(false) };
+}
+
+/** For every port that this process shares. */
+function giveConnectionsTo(listener: Listener): void {
+  steerConnections(listener === "first" ? 0 : 1);
 }

@@ -2,7 +2,7 @@
 import { mkdirSync, openSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Subprocess } from "bun";
-import { freePorts } from "../../../src/demo/free-ports.ts";
+import { freePorts } from "../../../src/demo/local-cluster.ts";
 import { EtcdClient, type EtcdStatus } from "./etcd-client.ts";
 
 export interface EtcdTiming {

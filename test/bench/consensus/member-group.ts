@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
-import { freePorts } from "../../../src/demo/free-ports.ts";
+import { freePorts } from "../../../src/demo/local-cluster.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { AskedProcess } from "./asked-process.ts";

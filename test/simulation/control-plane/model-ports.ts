@@ -254,7 +254,7 @@ export class ModelSupervisorPort implements SupervisorPort {
     return { walEnd: { timeline: postgres.timeline as TimelineId, lsn: end as Lsn } };
   }
 
-  /** As `supervisor/replication/find-obstacle.ts` and `supervisor/failover/vanished-wal.ts` read the files. */
+  /** As `supervisor/replication/standby-files.ts` and `supervisor/failover/vanished-wal.ts` read the files. */
   #troubles({ standsAt }: SupervisorRequest<"look">): Partial<SupervisorReport> {
     const { kind, vanished, stuckServer, server, readable } = this.#host.postgres;
     if (kind === "primary") return vanished === "no" ? {} : { vanishedWal: "segments" };

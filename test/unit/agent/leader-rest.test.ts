@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { LeaderRest } from "../../../src/agent/leader-rest.ts";
+import { LeaderRest } from "../../../src/agent/leader-loop.ts";
 import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
 import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { preparePassword } from "../../../src/base/saslprep.ts";
-import { isScramVerifier, scramVerifier } from "../../../src/base/scram.ts";
+import { isScramVerifier, preparePassword, scramVerifier } from "../../../src/base/scram.ts";
 
 const SALT = Uint8Array.from({ length: 16 }, (_, index) => index);
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { PrimaryWatch } from "../../../../src/agent/failover/primary-watch.ts";
 import { type LocalStatus, NOTHING_SEEN } from "../../../../src/agent/local-status.ts";
+import { RestingChecks } from "../../../../src/agent/status/health-checks.ts";
 import { RestWatch } from "../../../../src/agent/status/rest-watch.ts";
-import { RestingChecks } from "../../../../src/agent/status/resting-checks.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../../src/cluster/consensus.ts";

@@ -2,14 +2,13 @@
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { CONSOLE_WRITES, type ConsoleWrite } from "../../../../src/api/console/console-writes.ts";
-import { grantOf } from "../../../../src/api/console/grant-of.ts";
 import { LINKS_MAX, LINKS_PER_CALLER_MAX, OpenLinks } from "../../../../src/api/console/open-links.ts";
 import type {
   LinkDocument,
   SessionDocument,
   SignOutDocument,
 } from "../../../../src/api/console/session-documents.ts";
-import { SIGN_INS_PER_HOUR_MAX } from "../../../../src/api/console/sign-in-limit.ts";
+import { grantOf, SIGN_INS_PER_HOUR_MAX } from "../../../../src/api/console/session-routes.ts";
 import type { AuditPageDocument, AuditRecordDocument } from "../../../../src/api/history/event-documents.ts";
 import type { Origin } from "../../../../src/api/http/access.ts";
 import type { ApiPorts } from "../../../../src/api/http/ports.ts";

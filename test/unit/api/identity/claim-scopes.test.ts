@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { nameOf, scopesOf } from "../../../../src/api/identity/claim-scopes.ts";
+import { nameOf, scopesOf } from "../../../../src/api/identity/identity-token.ts";
 import { keysStep } from "../../../../src/api/identity/issuer-keys.ts";
 import { IDENTITY_DEFAULTS, type IdentityProvider } from "../../../../src/cluster/identity/identity.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { ApiProblem } from "../../../../src/api/http/problem.ts";
-import { refuseCrossSite } from "../../../../src/api/server/cross-site.ts";
+import { refuseCrossSite } from "../../../../src/api/server/create-api.ts";
 
 const isRefused = (method: string, headers: Record<string, string>): boolean => {
   try {

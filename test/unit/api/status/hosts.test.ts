@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { HostDocument } from "../../../../src/api/status/host-documents.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { renderHosts } from "../../../../src/cli/members/render-hosts.ts";
+import { renderHosts } from "../../../../src/cli/members/member-commands.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { createFake, type Fake, M1, M2, M3, read, request, VIEWER } from "../fixture.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
-import { recentCluster, SHARED_MS } from "../../../../src/api/status/recent-cluster.ts";
+import { recentCluster, SHARED_MS } from "../../../../src/api/status/cluster-routes.ts";
 import { createFake, type Fake, M1, M2, M3, observed, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 function readAfter(fake: Fake, passedMs: number) {

@@ -5,7 +5,7 @@ import type { OperationDocument } from "../../../../src/api/http/operation-docum
 import type { PriceDocument } from "../../../../src/api/http/price-document.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { renderExplanation } from "../../../../src/cli/failover/render-explanation.ts";
+import { renderExplanation } from "../../../../src/cli/failover/failover-commands.ts";
 import { wordPrice } from "../../../../src/cluster/failover/price.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { wording, wordingLike } from "../../../support/wording/wording.ts";

@@ -4,7 +4,7 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { ApiClient } from "../../../../src/cli/client/client.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { createProgram } from "../../../../src/cli/program/program.ts";
-import { colorStatus } from "../../../../src/cli/status/color-status.ts";
+import { colorStatus } from "../../../../src/cli/status/cluster-commands.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { regex, verbatim, wording } from "../../../support/wording/wording.ts";

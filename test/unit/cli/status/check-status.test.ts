@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
-import { checkStatus } from "../../../../src/cli/status/check-status.ts";
+import { checkStatus } from "../../../../src/cli/status/cluster-commands.ts";
 import type { FailoverRecord } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {

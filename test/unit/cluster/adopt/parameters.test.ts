@@ -5,7 +5,7 @@ import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-s
 import type { OwnSettings, Takeover } from "../../../../src/cluster/adopt/host.ts";
 import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
 import { differingNames } from "../../../../src/supervisor/adopt/environment.ts";
-import { readEquipment } from "../../../../src/supervisor/adopt/equipment.ts";
+import { readEquipment } from "../../../../src/supervisor/adopt/host-facts.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
 import { wording } from "../../../support/wording/wording.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { SubscriptionOwnership } from "../../../../src/cluster/replication/subscriptions.ts";
-import { nextOwner, whyNotWritten } from "../../../../src/decision/replication/plan-subscription-owner.ts";
+import { nextOwner, whyNotWritten } from "../../../../src/decision/replication/plan-subscriptions.ts";
 
 const OWN: SubscriptionOwnership = {
   role: "own",

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
-import { shownConfig } from "../../../../src/host/monitoring/shown-config.ts";
+import { shownConfig } from "../../../../src/host/monitoring/host-sources.ts";
 import { supportFile } from "../../../../src/host/monitoring/support-file.ts";
 import { readLogEnd } from "../../../../src/postgres/log-ends.ts";
 import { systemClock } from "../../../../src/system/system-clock.ts";
