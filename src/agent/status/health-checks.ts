@@ -1,7 +1,7 @@
 /**
  * What a look over a connection that stands cannot tell: whether a *new* connection is taken, and whether WAL can still be
  * written. Asked beside the member's loop: what hangs here must not hold up a pledge. That is once a second, and at rest as
- * `resting-checks.ts` says.
+ * `RestingChecks` says.
  */
 
 import type { Clock } from "../../base/clock.ts";

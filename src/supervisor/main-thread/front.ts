@@ -211,7 +211,7 @@ export class Front {
       void this.#guard.backUp(request, () => isAnswered);
     if (request.kind !== "stop" && this.#waiting >= WAITING_MAX)
       return { ok: false, code: "unavailable", message: "too many requests wait for the supervisor's disk" };
-    // This process ends with its host, and could not keep a consumer's connection open (`consumer-watch.ts`).
+    // This process ends with its host, and could not keep a consumer's connection open (`ConsumerWatch` in `fast-stop.ts`).
     const isLastStop = request.kind === "stop" && this.#ending !== null;
     const response = await this.#forward(isLastStop ? { ...request, awaitsConsumers: true } : request, line);
     isAnswered = true;
