@@ -162,7 +162,7 @@ describe("each check finds what was planted", () => {
         "src/base/b.ts",
         '// import { x } from "../main/main.ts";\n/* import "elysia" */\nconst s = "from";',
       ),
-      ...plant("src/main/m.ts", 'import { run } from "../agent/run.ts";\nimport pino from "pino";'),
+      ...plant("src/logging/m.ts", 'import { run } from "../agent/run.ts";\nimport pino from "pino";'),
     ];
     expect([...upwardImports(allowed), ...foreignPackages(allowed), ...impureImports(allowed)]).toEqual([]);
   });
