@@ -1,14 +1,18 @@
 import { shortened } from "./shortened.ts";
 
-/** A failed assertion about guacamole's own code. Nobody catches it: the process ends and prints the message. */
+/**
+ * A failed assertion, which means a bug in guacamole's own code. The process normally exits and prints the
+ * message. Only code that isolates failures, such as the runner of the side loops, catches this error.
+ */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
 /**
- * Checks guacamole's own code, in production too.
+ * Asserts an invariant of guacamole's own code. Assertions are checked in production too.
  *
- * `promise` says what should be true ("the log has no gap"). Errors of the outside world are never asserted: they are a `Result`.
+ * `invariant` states what should be true ("the log has no gap"). Errors of the outside world are never
+ * asserted: they are returned as a `Result`.
  *
  * @throws {AssertionError} if `condition` is false.
  */
@@ -16,21 +20,25 @@ export function assert(condition: boolean, promise: string): asserts condition {
   if (!condition) throw new AssertionError(`broken promise: ${promise}`);
 }
 
-/** Ends a `switch` over a union: a missing case does not compile, and throws if it happens nevertheless. */
+/**
+ * Belongs in the `default` branch of a `switch` over a union. A missing case then does not compile, and
+ * throws if it occurs nevertheless.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(
     `broken promise: every case is handled, but got ${shortened(String(JSON.stringify(value)))}`,
   );
 }
 
-/** Returns the value, and asserts that it exists. */
+/** Returns `value`, and asserts that it is neither null nor undefined. */
 export function defined<T>(value: T | null | undefined, promise: string): T {
   assert(value !== null && value !== undefined, promise);
   return value;
 }
 
 /**
- * Takes the rest of an object after each of its fields was taken out by name. A field that is added to the type later, and forgotten
- * here, does not compile.
+ * Checks at compile time that a destructuring names every field of an object. The caller passes the `...rest`
+ * of the destructuring. If a field is added to the type later and the caller does not name that field, the
+ * call does not compile.
  */
 export function nothingLeft(_rest: Readonly<Record<string, never>>): void {}

@@ -1,13 +1,16 @@
-/** Sizes as people write them, with PostgreSQL's units: `16MB`, `16 mb`, `1.5GB`. A plain number is in bytes. */
+/**
+ * Parses and formats sizes as people write them, with PostgreSQL's units: `16MB`, `16 mb`, `1.5GB`. A plain
+ * number is in bytes.
+ */
 import { err, ok, type Result } from "./result.ts";
 
-/** Each is 1024 times the previous one. */
+/** The prefixes of the units. Each unit is 1024 times the previous one. */
 const PREFIXES = ["", "k", "m", "g", "t"];
 
 /**
- * In bytes.
+ * Parses a size such as `16MB` into a number of bytes.
  *
- * @returns the error as a sentence without its full stop.
+ * @returns the number of bytes, or an error that is a sentence without its full stop.
  */
 export function parseByteSize(text: string): Result<number, string> {
   const [, digits = "", prefix = ""] =
@@ -19,7 +22,7 @@ export function parseByteSize(text: string): Result<number, string> {
 
 const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"] as const;
 
-/** Bytes in PostgreSQL's units (powers of 1024), with at most three digits. */
+/** Formats a number of bytes in PostgreSQL's units (powers of 1024), with at most three digits. */
 export function renderBytes(bytes: number): string {
   let value = bytes;
   let unit = 0;

@@ -1,11 +1,17 @@
-/** CRC-32C (Castagnoli), with which PostgreSQL guards each WAL record. The runtime has only the CRC-32 of zlib. */
+/**
+ * The polynomial of CRC-32C (Castagnoli), the checksum with which PostgreSQL protects each WAL record. The
+ * checksum is implemented in this file because the runtime has only zlib's CRC-32.
+ */
 
 const POLYNOMIAL = 0x82f63b78;
 const SLICES = 8;
 
 let built: Int32Array | null = null;
 
-/** Table n holds the effect of a byte that n more bytes follow, so that eight bytes take one step. */
+/**
+ * Builds the lookup tables for the slicing-by-8 algorithm, which processes eight bytes in one step. Table n
+ * holds the contribution to the CRC of a byte that is followed by n more bytes.
+ */
 function buildTables(): Int32Array {
   const tables = new Int32Array(SLICES * 256);
   for (let byte = 0; byte < 256; byte += 1) {
@@ -18,7 +24,10 @@ function buildTables(): Int32Array {
   return tables;
 }
 
-/** The checksum of the bytes from `from` up to `to`. @param before that of the bytes before them. */
+/**
+ * Returns the checksum of the bytes from offset `from` up to, but not including, offset `to`.
+ * @param before the checksum of the preceding bytes, to continue a checksum over several ranges.
+ */
 export function crc32c(bytes: DataView, from: number, to: number, before = 0): number {
   built ??= buildTables();
   const tables = built;

@@ -1,6 +1,10 @@
-/** Fields of certificates that `node:crypto` does not give. */
+/** Reads those fields of DER-encoded X.509 certificates that `node:crypto` does not expose. */
 
-/** One level of DER. @throws if it is cut off. */
+/**
+ * Splits DER into its elements, one level deep. `whole` is an element with its tag and length, and `contents`
+ * is the element without them.
+ * @throws if an element is truncated.
+ */
 export function elementsIn(
   der: Buffer,
 ): readonly { readonly tag: number; readonly whole: Buffer; readonly contents: Buffer }[] {
@@ -23,7 +27,10 @@ export function elementsIn(
 
 const VERSION = 0xa0;
 
-/** What the issuer has signed, from the serial number on (RFC 5280, 4.1). */
+/**
+ * Returns the fields of the certificate's signed part (`tbsCertificate`), from the serial number on (RFC
+ * 5280, 4.1).
+ */
 function fieldsOf(certificate: Buffer) {
   const [signed] = inside(elementsIn(certificate)[0]);
   return inside(signed).filter(({ tag }) => tag !== VERSION);
@@ -33,6 +40,7 @@ function inside(element: { readonly contents: Buffer } | undefined) {
   return element === undefined ? [] : elementsIn(element.contents);
 }
 
+/** Returns the length of the certificate's DER-encoded subject, in bytes. */
 export function subjectBytesOf(certificate: Buffer): number {
   const [_serial, _algorithm, _issuer, _validity, subject] = fieldsOf(certificate);
   return subject?.whole.length ?? 0;
@@ -42,7 +50,10 @@ const EXTENSIONS = 0xa3;
 const AUTHORITY_KEY_IDENTIFIER = "551d23";
 const KEY_IDENTIFIER = 0x80;
 
-/** Which key of its issuer has signed it (RFC 5280, 4.2.1.1), hexadecimal. Null: it does not say. */
+/**
+ * Returns the certificate's authority key identifier in hexadecimal, which identifies the issuer's key that
+ * signed the certificate (RFC 5280, 4.2.1.1). Returns null if the certificate has no such identifier.
+ */
 export function authorityKeyOf(certificate: Buffer): string | null {
   const [extensions] = inside(fieldsOf(certificate).find(({ tag }) => tag === EXTENSIONS));
   const extension = inside(extensions)

@@ -1,4 +1,4 @@
-/** Durations as people write them: `90s`, `5 min`, `1h30m`, `1.5h`, `2 days`. */
+/** Parses and formats durations as people write them: `90s`, `5 min`, `1h30m`, `1.5h`, `2 days`. */
 import { err, ok, type Result } from "./result.ts";
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
@@ -16,9 +16,10 @@ const WORDS: Readonly<Record<string, Unit>> = {
 const EXAMPLES = "a duration looks like 30s, 5m, 1h30m, 12h or 90d";
 
 /**
- * In milliseconds. A text with two possible meanings is refused with both.
+ * Parses a duration into milliseconds. An ambiguous text, such as `5` or `5M`, is refused with an error that
+ * names both meanings.
  *
- * @returns the error as a sentence without its full stop.
+ * @returns the milliseconds, or an error that is a sentence without its full stop.
  */
 export function parseDuration(text: string): Result<number, string> {
   const plain = text.trim();
@@ -32,7 +33,7 @@ export function parseDuration(text: string): Result<number, string> {
     if (word === "M") return err(`'${count}M' may be minutes or months: ${count}m is in minutes`);
     const unit = Object.hasOwn(WORDS, word.toLowerCase()) ? WORDS[word.toLowerCase()] : undefined;
     if (unit === undefined) return err(`'${word}' is no unit of time: ${EXAMPLES}`);
-    // Each unit once, the larger first: anything else is a typing error.
+    // Each unit may appear once, and larger units come first. Anything else is probably a typing error.
     if (UNIT_MS[unit] >= lastMs) return err(EXAMPLES);
     lastMs = UNIT_MS[unit];
     sumMs += Number(count) * lastMs;
@@ -41,7 +42,7 @@ export function parseDuration(text: string): Result<number, string> {
   return Number.isSafeInteger(durationMs) ? ok(durationMs) : err(`'${plain}' is longer than anything lasts`);
 }
 
-/** `1h30m`, as `parseDuration` reads it. */
+/** Formats a duration in the form that `parseDuration` reads, such as `1h30m`. */
 export function formatDuration(durationMs: number): string {
   let leftMs = Math.round(durationMs);
   const parts = (["d", "h", "m", "s", "ms"] as const).map((unit) => {
@@ -52,7 +53,7 @@ export function formatDuration(durationMs: number): string {
   return parts.join("") || "0s";
 }
 
-/** A duration in a sentence: `300 ms`, `6.5 s`. */
+/** Formats a duration for use in a sentence, such as `300 ms` or `6.5 s`. */
 export function renderDuration(durationMs: number): string {
   const wholeMs = Math.round(durationMs);
   return wholeMs < 1_000 ? `${wholeMs} ms` : `${Math.round(wholeMs / 100) / 10} s`;

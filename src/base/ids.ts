@@ -1,19 +1,29 @@
+/** The branded types for identifiers and counters, with their parsers. */
 import type { Brand } from "./brand.ts";
 import { err, ok, type Result } from "./result.ts";
 
-/** Identifies a member for ever: created when it forms or joins a cluster, never reused, and independent of its address. A UUID. */
+/**
+ * The UUID that identifies a member for ever. The id is created when the member forms or joins a cluster, is
+ * never reused, and is independent of the member's address.
+ */
 export type MemberId = Brand<string, "MemberId">;
-/** Created when a cluster is formed. Every message between members carries it. A UUID. */
+/**
+ * The UUID that identifies a cluster. The id is created when the cluster is formed, and every message between
+ * members carries it.
+ */
 export type ClusterId = Brand<string, "ClusterId">;
 /** Raft's term. */
 export type Term = Brand<number, "Term">;
-/** A position in the Raft log, from 1. */
+/** The index of an entry in the Raft log. The first entry has the index 1. */
 export type LogIndex = Brand<number, "LogIndex">;
-/** The time of one primary. Epochs never repeat and never go back. The first one is 1. */
+/**
+ * The number of one primary's term of office. Epoch numbers never repeat and never decrease. The first epoch
+ * is 1.
+ */
 export type Epoch = Brand<number, "Epoch">;
-/** Version number of the cluster's spec, from 1. */
+/** The version number of the cluster's spec, starting at 1. */
 export type Generation = Brand<number, "Generation">;
-/** PostgreSQL's timeline, from 1. */
+/** PostgreSQL's timeline ID, starting at 1. */
 export type TimelineId = Brand<number, "TimelineId">;
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
@@ -26,12 +36,12 @@ export function parseClusterId(text: string): Result<ClusterId, string> {
   return UUID.test(text) ? ok(text as ClusterId) : err(`'${text}' is not a cluster id (a UUID is)`);
 }
 
-/** The epoch after `epoch`. The only way to get a new one. */
+/** Returns the epoch after `epoch`. New epoch numbers must come from this function only. */
 export function nextEpoch(epoch: Epoch): Epoch {
   return (epoch + 1) as Epoch;
 }
 
-/** Before the first primary. */
+/** The epoch of a cluster that has not had a primary yet. */
 export const EPOCH_ZERO = 0 as Epoch;
 
 /** The timeline after `initdb`, and again after `pg_upgrade`. */
@@ -40,8 +50,9 @@ export const FIRST_TIMELINE = 1 as TimelineId;
 const MEMBER_NAME = /^[a-z][a-z0-9_-]{0,39}$/;
 
 /**
- * A member's name is part of PostgreSQL's `application_name`, of host names and file names, and of `synchronous_standby_names`. So it
- * is short, lower-case, and never needs quotes.
+ * Validates a member's name. The name becomes part of PostgreSQL's `application_name`, of host names and file
+ * names, and of `synchronous_standby_names`. So a name must be short and lower-case, and must never need
+ * quotes.
  */
 export function parseMemberName(text: string): Result<string, string> {
   if (MEMBER_NAME.test(text)) return ok(text);

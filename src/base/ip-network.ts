@@ -1,3 +1,4 @@
+/** Parses, formats and compares IPv4 and IPv6 addresses and networks. */
 import { err, ok, type Result } from "./result.ts";
 
 /** A range of IP addresses. The bits after the prefix are zero. */
@@ -6,7 +7,10 @@ export interface IpNetwork {
   readonly prefixLength: number;
 }
 
-/** Reads `10.0.0.0/8` and `2001:db8::/32`. Without a prefix it is one address. Bits after the prefix are dropped. */
+/**
+ * Parses a network in CIDR notation, such as `10.0.0.0/8` or `2001:db8::/32`. A text without a prefix length
+ * stands for a single address. Bits after the prefix are set to zero.
+ */
 export function parseIpNetwork(text: string): Result<IpNetwork, string> {
   const [host = "", prefix, ...rest] = text.split("/");
   const bytes = parseIpAddress(host);
@@ -19,8 +23,9 @@ export function parseIpNetwork(text: string): Result<IpNetwork, string> {
 }
 
 /**
- * The address of one client, as PostgreSQL sees it. PostgreSQL never sees an IPv4 client by the IPv6 address that programs log for it
- * (`::ffff:10.0.0.7`), so that is read as IPv4. Null if the text is no address, or a range of several.
+ * Parses the address of one client, as PostgreSQL sees it. Some programs log an IPv4 client with an
+ * IPv4-mapped IPv6 address (`::ffff:10.0.0.7`). PostgreSQL never sees a client by such an address, so it is
+ * converted to IPv4. Returns null if the text is not an address, or is a range of several addresses.
  */
 export function parseClientAddress(text: string): IpNetwork | null {
   const network = parseIpNetwork(text.trim());
@@ -29,18 +34,27 @@ export function parseClientAddress(text: string): IpNetwork | null {
   return isMappedIpv4(network.value) ? { bytes: bytes.slice(12), prefixLength: 32 } : network.value;
 }
 
-/** A range of `::ffff:0:0/96`: PostgreSQL never sees a client with such an address. */
+/**
+ * Checks whether the network lies within `::ffff:0:0/96`, the IPv4-mapped IPv6 addresses. PostgreSQL never
+ * sees a client with such an address.
+ */
 export function isMappedIpv4({ bytes, prefixLength }: IpNetwork): boolean {
   const isMapped = bytes.slice(0, 12).every((byte, index) => byte === (index < 10 ? 0 : 0xff));
   return bytes.length === 16 && prefixLength >= 96 && isMapped;
 }
 
-/** The bytes of an address, 4 or 16. Null if it is invalid. IPv4 needs all four numbers. */
+/**
+ * Parses an IP address into its 4 or 16 bytes, or returns null if the text is invalid. An IPv4 address needs
+ * all four numbers.
+ */
 export function parseIpAddress(text: string): readonly number[] | null {
   return text.includes(":") ? parseIpv6(text) : parseIpv4(text);
 }
 
-/** How many leading bits a netmask sets. Null if it is invalid, or has gaps. */
+/**
+ * Converts a netmask such as `255.255.0.0` to a prefix length. `bits` is the length of the whole mask, 32 or
+ * 128. Returns null if the mask is invalid, or if its set bits are not all at its start.
+ */
 export function prefixOfMask(text: string): { readonly prefixLength: number; readonly bits: number } | null {
   const bytes = parseIpAddress(text);
   if (bytes === null) return null;
@@ -49,12 +63,12 @@ export function prefixOfMask(text: string): { readonly prefixLength: number; rea
   return match === null ? null : { prefixLength: match[1]?.length ?? 0, bits: digits.length };
 }
 
-/** As PostgreSQL shows it: always with its prefix. */
+/** Formats a network as PostgreSQL shows it, always with the prefix length. */
 export function formatIpNetwork({ bytes, prefixLength }: IpNetwork): string {
   return `${formatIpAddress(bytes)}/${prefixLength}`;
 }
 
-/** Whether every address of `inner` is one of `outer`. An IPv4 network holds no IPv6 address. */
+/** Checks whether every address of `inner` belongs to `outer`. An IPv4 network contains no IPv6 address. */
 export function containsNetwork(outer: IpNetwork, inner: IpNetwork): boolean {
   if (outer.bytes.length !== inner.bytes.length || inner.prefixLength < outer.prefixLength) return false;
   const masked = maskedTo({ bytes: inner.bytes, prefixLength: outer.prefixLength });
@@ -86,7 +100,10 @@ function parseIpv6(text: string): readonly number[] | null {
   return missing < 2 ? null : [...head, ...Array.from({ length: missing }, () => 0), ...tail];
 }
 
-/** The bytes of groups between colons. The last group can be an IPv4 address. */
+/**
+ * Parses colon-separated groups of an IPv6 address into bytes, or returns null if a group is invalid. The
+ * last group can be an IPv4 address.
+ */
 function groupsOf(text: string): readonly number[] | null {
   const groups = text.split(":");
   const bytes: number[] = [];

@@ -1,9 +1,15 @@
-/** Hashes of earlier objects. Unchanged parts are the same objects, so they are not hashed again. */
+/** Hashes and compares JSON values, independently of the order of their keys. */
+
+/**
+ * The hashes of objects that were hashed before. The unchanged parts of a new value are the same objects as
+ * in the old value, so those parts are not hashed again.
+ */
 const known = new WeakMap<object, string>();
 
 /**
- * SHA-256 of a JSON value, hexadecimal. Equal values have equal hashes, whatever the order of their keys. The hash of an object or a
- * list is made of the hashes of its parts, so a small change in a large value costs little. Do not change a value after hashing it.
+ * Returns a SHA-256 hash of a JSON value, in hexadecimal. Equal values have equal hashes, whatever the order
+ * of their keys. The hash of an object or an array is computed from the cached hashes of its parts, so a
+ * small change in a large value costs little. Do not mutate a value after hashing it.
  */
 export function hashJson(value: unknown): string {
   if (typeof value !== "object" || value === null) return sha256(`v${JSON.stringify(value)}`);
@@ -25,7 +31,10 @@ function sha256(text: string): string {
   return new Bun.CryptoHasher("sha256").update(text).digest("hex");
 }
 
-/** Whether two JSON values are equal, whatever the order of their keys. Without hashes, for values that are compared once. */
+/**
+ * Checks whether two JSON values are equal, whatever the order of their keys. The check computes no hashes,
+ * so it suits values that are compared only once.
+ */
 export function isSameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return false;

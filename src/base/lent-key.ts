@@ -1,5 +1,6 @@
 /**
- * The key of a member's database, in the environment of one that the supervisor starts: the service manager may have taken the key's file
- * away with the unit.
+ * The environment variable in which the supervisor passes the encryption key of the member's database to a
+ * member process that the supervisor starts. That process may be unable to read the key file, because the
+ * service manager may have removed the file when the member's unit stopped.
  */
 export const LENT_KEY_VARIABLE = "GUACAMOLE_STORE_KEY";

@@ -1,14 +1,18 @@
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** A line with its own sentence, before it is written. */
+/** A log line that has not been written yet, and that carries its own human-readable sentence in `text`. */
 export type LogLine = LogFields & Readonly<{ level: keyof Log; event: string; text: string }>;
 
 /**
- * Logging: a constant event name with dots, which one can search for, and fields with units.
+ * The logger. Each line has a constant, dotted event name that one can search for, and fields whose names
+ * include their units.
  *
- * `logging/log-sentences.ts` adds a sentence for people, unless the line has its own in `text`.
+ * `logging/log-sentences.ts` adds a human-readable sentence, unless the line already has one in `text`.
  *
- * error = an operation failed and had no effect · warn = it worked, but needs attention · info = a step was done.
+ * The levels mean:
+ * - `error`: An operation failed and had no effect.
+ * - `warn`: An operation worked, but needs attention.
+ * - `info`: A step was completed.
  */
 export interface Log {
   error(event: string, fields?: LogFields): void;

@@ -1,20 +1,28 @@
-/** Finds the name that somebody may have meant. */
+/** Suggests the name that a user may have meant when they mistyped a name. */
 
-/** A sentence that names the most similar candidate, after a space. Empty: there is none. */
+/**
+ * Returns the sentence " Did you mean '…'?", with a leading space, for the candidate that is most similar to
+ * `word`. Returns an empty string if no candidate is similar, or if that candidate is `word` itself.
+ */
 export function didYouMean(word: string, candidates: readonly string[]): string {
   const meant = nearest(word, candidates);
   return meant === null || meant === word ? "" : ` Did you mean '${meant}'?`;
 }
 
-/** The most similar candidate, if it differs by one or two typing errors. Null: there is none. */
+/**
+ * Returns the candidate that is most similar to `word`, or null if none is similar enough. A candidate may
+ * differ by two typing errors, or by a quarter of the word's length if that is more.
+ */
 export function nearest(word: string, candidates: readonly string[]): string | null {
   const tail = word.split(".").at(-1) ?? word;
   let best: string | null = null;
   let bestDistance = Math.max(2, Math.floor(word.length / 4)) + 1;
   for (const candidate of candidates) {
-    // A valid key in the wrong section also counts as similar.
+    // A dotted key with the same last part also counts as similar, because the user may have put a valid key
+    // in the wrong section.
     const sameTail = candidate.split(".").at(-1) === tail ? 1 : Number.POSITIVE_INFINITY;
-    // The distance is at least the difference in length, which spares comparing a word of a megabyte.
+    // The edit distance is at least the difference in length. Checking the lengths first avoids computing the
+    // distance for a huge word.
     const isFar = Math.abs(word.length - candidate.length) >= bestDistance;
     const distance = Math.min(isFar ? bestDistance : editDistance(word, candidate), sameTail);
     if (distance < bestDistance) {
@@ -25,7 +33,10 @@ export function nearest(word: string, candidates: readonly string[]): string | n
   return best;
 }
 
-/** Levenshtein distance: how many letters must be added, removed or changed. */
+/**
+ * Returns the Levenshtein distance, which is the number of letters that must be added, removed or changed to
+ * turn `a` into `b`.
+ */
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, column) => column);
   for (const [i, letter] of [...a].entries()) {

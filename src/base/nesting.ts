@@ -1,18 +1,23 @@
 /**
- * The one limit for lists and objects inside each other, in whatever is parsed. Code that walks a value recurses, and code that
- * prints it indents, so a few kilobytes of brackets would cost gigabytes or the stack.
+ * Limits how deeply arrays and objects may be nested, with one limit for everything that guacamole parses.
+ * Code that walks a value recurses, and code that prints a value indents. Without the limit, a few kilobytes
+ * of brackets would overflow the stack or cost gigabytes of memory.
  */
 
 /**
- * Far above all that guacamole writes: no request takes a value of a free form, and the deepest one has room for being wrapped in a log
+ * The deepest nesting that is accepted. The limit is far above anything that guacamole writes: no request
+ * takes a free-form value, and the deepest value stays below the limit even when it is wrapped in a log
  * entry, the history, a snapshot or a frame.
  */
 export const DEPTH_MAX = 64;
 
-/** Continues a sentence that begins with the name of the source. */
+/** The end of an error sentence. The caller puts the name of the input before this text. */
 export const TOO_DEEP = `is nested deeper than ${DEPTH_MAX} levels`;
 
-/** A `SyntaxError`, so that whoever is ready for text that is not JSON is ready for this, too. */
+/**
+ * The error for JSON that is nested deeper than `DEPTH_MAX`. It is a `SyntaxError`, so that code that handles
+ * invalid JSON handles this error too.
+ */
 export class TooDeepError extends SyntaxError {
   override readonly name = "TooDeepError";
 
@@ -21,19 +26,32 @@ export class TooDeepError extends SyntaxError {
   }
 }
 
-/** @throws {SyntaxError} if it is none; {TooDeepError} before anything is built. */
+/**
+ * Parses JSON like `JSON.parse`, but checks the nesting depth before any value is built.
+ * @throws {SyntaxError} if the text is not JSON.
+ * @throws {TooDeepError} if the text is nested too deeply.
+ */
 export function parseJson(text: string): unknown {
   requireShallowJson(text);
   return JSON.parse(text);
 }
 
-/** For text that a library parses. Takes linear time and no memory. @throws {TooDeepError} */
+/**
+ * Checks the nesting depth of JSON text without parsing it, for text that a library will parse. The check
+ * takes linear time and allocates no memory.
+ * @throws {TooDeepError} if the text is nested too deeply.
+ */
 export function requireShallowJson(text: string): void {
-  // Frames and log entries seldom have that many brackets at all, and counting them is much quicker than the scan.
+  // Frames and log entries seldom have more than `DEPTH_MAX` opening brackets in total, and counting the
+  // brackets is much quicker than the full scan.
   if (countToLimit(text, "{") + countToLimit(text, "[") > DEPTH_MAX) countEntries(text);
 }
 
-/** How many fields and items a JSON text has, at all levels. An empty list or object counts as if it had one. @throws {TooDeepError} */
+/**
+ * Counts the fields and array items of a JSON text, at all levels. An empty array or object counts as having
+ * one entry.
+ * @throws {TooDeepError} if the text is nested too deeply.
+ */
 export function countEntries(text: string): number {
   let [count, depth] = [0, 0];
   for (let at = 0; at < text.length; at += 1) {
@@ -50,7 +68,10 @@ export function countEntries(text: string): number {
   return count;
 }
 
-/** For a value from a parser that does not recurse. Looks no deeper than the limit. */
+/**
+ * Checks whether an already parsed value is nested too deeply. Use it for the result of a parser that does
+ * not recurse. The check itself descends no deeper than the limit.
+ */
 export function isTooDeep(value: unknown, levelsLeft: number = DEPTH_MAX): boolean {
   if (typeof value !== "object" || value === null) return false;
   return levelsLeft === 0 || Object.values(value).some((each) => isTooDeep(each, levelsLeft - 1));
@@ -64,6 +85,7 @@ const CLOSE_LIST = 0x5d;
 const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
+/** Counts the occurrences of `character`, but stops as soon as the count exceeds `DEPTH_MAX`. */
 function countToLimit(text: string, character: string): number {
   let count = 0;
   for (
@@ -75,7 +97,10 @@ function countToLimit(text: string, character: string): number {
   return count;
 }
 
-/** The position of the closing quote, or past the end if there is none. */
+/**
+ * Returns the offset of the quote that closes a JSON string, or an offset past the end of the text if the
+ * string is not closed.
+ */
 function endOfString(text: string, opening: number): number {
   let at = opening + 1;
   while (at < text.length) {
@@ -86,7 +111,10 @@ function endOfString(text: string, opening: number): number {
   return at;
 }
 
-/** The object in another program's answer, whose fields are not checked. Null: the text is anything else. */
+/**
+ * Parses another program's output as a JSON object. The object's fields are not validated. Returns null if
+ * the text is not a JSON object.
+ */
 export function jsonObjectIn<Fields extends object>(text: string): Fields | null {
   try {
     const value = parseJson(text);

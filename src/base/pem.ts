@@ -1,12 +1,15 @@
-/** Certificates as tools write them: with text between them, an owner's name above, and any line ends. */
+/**
+ * Reads PEM certificates as other tools write them. A file may have text between the certificates, such as
+ * the owner's name above each one, and any kind of line ending.
+ */
 import { err, ok, type Result } from "./result.ts";
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^-]*)(-----END \1-----)?/g;
 const LINE_LENGTH = 64;
 
 /**
- * All certificates in a text without anything else, with lines as in RFC 7468. The error continues a sentence that begins with the name
- * of the source.
+ * Returns all certificates in a text, each without the surrounding text and wrapped into lines as in RFC
+ * 7468. An error is the end of a sentence, before which the caller puts the name of the input.
  */
 export function certificatesIn(text: string): Result<readonly string[], string> {
   const blocks = [...text.matchAll(BLOCK)].map(([, label = "", body = "", end]) => ({ label, body, end }));

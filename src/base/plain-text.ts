@@ -1,12 +1,16 @@
 /**
- * Text as people save it: with or without a byte-order mark, in UTF-8 or UTF-16, with the line ends of any system. All files that
- * people write are read here, so that no letter is replaced by another.
+ * Decodes text as people's editors save it: with or without a byte-order mark, in UTF-8 or UTF-16, and with
+ * the line endings of any system. All files that people write are decoded with these functions, so that an
+ * encoding error never silently replaces a character.
  */
 import { err, ok, type Result } from "./result.ts";
 
 const BYTE_ORDER_MARK = "\ufeff";
 
-/** The error continues a sentence that begins with the name of the source. */
+/**
+ * Decodes a file as UTF-8, or as UTF-16 if it starts with that byte-order mark. An error is the end of a
+ * sentence, before which the caller puts the name of the input.
+ */
 export function decodeText(bytes: Uint8Array): Result<string, string> {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return decodeUtf16(bytes, "utf-16le");
@@ -16,20 +20,27 @@ export function decodeText(bytes: Uint8Array): Result<string, string> {
   return withoutNul(decoded);
 }
 
-/** Without a byte-order mark, and with `\n` as the only line end. */
+/** Returns the text without a byte-order mark, and with line feeds as its only line endings. */
 export function plainText(text: string): string {
   const unmarked = text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
   if (!unmarked.includes("\r")) return unmarked;
-  // A carriage return ends lines only if nothing else does. Inside a line it would turn the rest of a comment into a line of its own.
+  // A lone carriage return is a line ending only if the text has no line feeds. Otherwise a stray carriage
+  // return inside a comment would turn the rest of the comment into a line of its own.
   return unmarked.includes("\n") ? unmarked.replace(/\r+\n/g, "\n") : unmarked.replaceAll("\r", "\n");
 }
 
-/** A value of a variable or an option without surrounding blanks and line ends, which are often copied along. */
+/**
+ * Returns the value of an environment variable or an option without surrounding spaces and line endings,
+ * which people often copy by accident.
+ */
 export function plainValue(text: string): string {
   return plainText(text).trim();
 }
 
-/** The name of the first character that is invisible, or only looks like a blank. Null: there is none. */
+/**
+ * Describes the first character of the text that is invisible or only looks like a space, by its name and
+ * code point. Returns null if the text has no such character.
+ */
 export function hiddenCharacter(text: string): string | null {
   const found = /[\u00a0\u00ad\u2000-\u200f\u2028-\u202f\u205f-\u2064\u3000\ufeff]/u.exec(text)?.[0];
   if (found === undefined) return null;
@@ -37,7 +48,7 @@ export function hiddenCharacter(text: string): string | null {
   return `${NAMES[found] ?? "an invisible character"} (U+${code})`;
 }
 
-/** Whether it has a control character, such as a line break. */
+/** Checks whether the text contains an ASCII control character, such as a line break. */
 export function hasControls(text: string): boolean {
   return [...text].some((character) => character < " " || character === "\u007f");
 }

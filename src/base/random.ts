@@ -1,5 +1,5 @@
-/** Random numbers. The simulator derives all of them from one seed. */
+/** A source of random numbers. The simulator derives all of its random numbers from one seed. */
 export interface Random {
-  /** A whole number from `min` to `max`, both included. */
+  /** Returns a random integer from `min` to `max`, both inclusive. */
   integer(min: number, max: number): number;
 }

@@ -1,10 +1,16 @@
-/** Objects that map names to values. */
+/**
+ * Checks whether the value is an object that maps names to values, as opposed to null, an array or a
+ * primitive.
+ */
 
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** The value of a name that people have chosen, which may be `constructor`. */
+/**
+ * Returns the value of an own property, and ignores inherited ones. Use it for names that users have chosen,
+ * because such a name may be `constructor`.
+ */
 export function own<V>(values: Readonly<Record<string, V>> | undefined, name: string): V | undefined {
   return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 }
@@ -16,7 +22,7 @@ export function mapValues<A, B>(
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, map(value, name)]));
 }
 
-/** Orders entries by their names, alike in every locale. */
+/** Compares two `[name, value]` entries by name, for sorting. The order is the same in every locale. */
 export function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -1,4 +1,7 @@
-/** A value, or an error of the outside world. Errors of guacamole's own code throw instead (see `assert`). */
+/**
+ * Either a value, or an error that comes from the outside world. Bugs in guacamole's own code throw instead
+ * (see `assert`).
+ */
 export type Result<T, E> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly error: E };

@@ -1,6 +1,9 @@
 import { parseIpAddress } from "./ip-network.ts";
 
-/** Whether two texts `host:port` mean the same address, however an IPv6 address is written: in brackets, long, or short. */
+/**
+ * Checks whether two `host:port` texts mean the same address. An IPv6 address may be written with or without
+ * brackets, and in its long or short form.
+ */
 export function isSameAddress(one: string, other: string): boolean {
   return one === other || canonical(one) === canonical(other);
 }

@@ -1,10 +1,16 @@
-/** Recurring times: a line as in crontab, or `every 6h`. */
+/**
+ * Validates recurring schedules and computes when they are due. A schedule is a cron expression, or an
+ * interval such as `every 6h`.
+ */
 import { parseDuration } from "./duration.ts";
 import { messageOf } from "./message-of.ts";
 
 export interface Schedule {
   readonly text: string;
-  /** A name of the IANA database. An interval counts from 1970 in UTC, whatever the zone. */
+  /**
+   * The IANA name of the time zone in which a cron expression is read. An interval is counted from 1970 in
+   * UTC, whatever the time zone.
+   */
   readonly timeZone: string;
 }
 
@@ -15,12 +21,12 @@ const parseCron = Bun.cron.parse;
 
 const EVERY = /^every (.+)$/;
 const INTERVAL_MS_MIN = 1_000;
-/** The most that a change to summer time skips anywhere. */
+/** The longest time that clocks skip at a change to daylight saving time, in any time zone. */
 const SKIPPED_MS_MAX = 2 * 3_600_000;
 const EXAMPLES =
   "'0 2 * * *' is each day at 02:00, '0 2 * * sun' each Sunday, and 'every 6h' four times a day";
 
-/** @returns a clause that says why. Null: it is a schedule. */
+/** Returns a clause that explains why the text is not a valid schedule, or null if it is valid. */
 export function whyNoSchedule(text: string): string | null {
   const interval = EVERY.exec(text)?.[1];
   if (interval !== undefined) {
@@ -37,7 +43,7 @@ export function whyNoSchedule(text: string): string | null {
   }
 }
 
-/** @returns a clause that says why. Null: it is a time zone. */
+/** Returns a clause that explains why the text is not a valid time zone, or null if it is valid. */
 export function whyNoTimeZone(timeZone: string): string | null {
   try {
     parseCron("@daily", 0, { tz: timeZone });
@@ -47,21 +53,29 @@ export function whyNoTimeZone(timeZone: string): string | null {
   }
 }
 
-/** The first time after this moment. An hour that the clocks skip comes an hour later, and one that they repeat comes once. */
+/**
+ * Returns the first time after `afterMs` at which the schedule is due. A time in an hour that the clocks skip
+ * is due an hour later, and a time in an hour that the clocks repeat is due only once.
+ */
 export function nextDue({ text, timeZone }: Schedule, afterMs: number): number {
   const interval = parseDuration(EVERY.exec(text)?.[1] ?? "");
   if (interval.ok) return (Math.floor(afterMs / interval.value) + 1) * interval.value;
-  // The parser finds a skipped time only from before the clocks changed, although it is due after that.
+  // The search starts earlier than `afterMs`. A time that the clocks skip is due after the clock change, but
+  // the cron parser finds it only when searching from before the change.
   let dueMs = afterMs - SKIPPED_MS_MAX;
   while (dueMs <= afterMs)
     dueMs = parseCron(text, dueMs, { tz: timeZone })?.getTime() ?? Number.POSITIVE_INFINITY;
   return dueMs;
 }
 
-/** The last time after `afterMs` and up to `untilMs`. Null: there is none. */
+/**
+ * Returns the last time after `afterMs` and up to `untilMs` at which the schedule was due, or null if there
+ * is no such time.
+ */
 export function lastDue(schedule: Schedule, afterMs: number, untilMs: number): number | null {
   if (nextDue(schedule, afterMs) > untilMs) return null;
-  // Bisection: a schedule of each minute that was off for a year has too many times to walk through.
+  // The search bisects, because a schedule that is due each minute and has not run for a year has too many
+  // due times to step through.
   let [low, high] = [afterMs, untilMs];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);

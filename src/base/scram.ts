@@ -1,6 +1,7 @@
+/** Builds and parses the SCRAM-SHA-256 verifiers in which PostgreSQL stores passwords. */
 import { isWithin, LEFT_TO_RIGHT, NOTHING, PROHIBITED, RIGHT_TO_LEFT, SPACES } from "./stringprep-tables.ts";
 
-/** PostgreSQL's default. More iterations make each login slower, for the server too. */
+/** PostgreSQL's default iteration count. More iterations make each login slower, for the server too. */
 export const SCRAM_ITERATIONS = 4096;
 
 /** The length of PostgreSQL's own salts. */
@@ -13,10 +14,11 @@ const KEY_BITS = 256;
 const { subtle } = crypto;
 
 /**
- * The verifier that PostgreSQL stores for a password (`pg_authid.rolpassword`), and accepts in `CREATE ROLE … PASSWORD`. It can check a
- * password, but cannot log in. RFC 5802 and 7677; PostgreSQL's `scram_build_secret`.
+ * Builds the verifier that PostgreSQL stores for a password (`pg_authid.rolpassword`), and accepts in `CREATE
+ * ROLE … PASSWORD`. A verifier suffices to check a password, but not to log in. See RFC 5802, RFC 7677 and
+ * PostgreSQL's `scram_build_secret`.
  *
- * @param salt random bytes, `SCRAM_SALT_BYTES` of them, never used twice.
+ * @param salt `SCRAM_SALT_BYTES` random bytes, which must never be used twice.
  */
 export async function scramVerifier(
   password: string,
@@ -30,7 +32,10 @@ export async function scramVerifier(
   return `SCRAM-SHA-256$${iterations}:${base64(salt)}$${base64(storedKey)}:${base64(serverKey)}`;
 }
 
-/** Whether PostgreSQL recognises the text as a verifier. It treats any other text as a plain password. */
+/**
+ * Checks whether PostgreSQL recognises the text as a SCRAM verifier. PostgreSQL takes a malformed verifier
+ * for a plain password.
+ */
 export function isScramVerifier(text: string): boolean {
   return VERIFIER.test(text);
 }
@@ -40,7 +45,7 @@ export interface ScramSalt {
   readonly iterations: number;
 }
 
-/** Null: the text is no verifier. */
+/** Returns the salt and the iteration count of a verifier, or null if the text is not a verifier. */
 export function saltOf(verifier: string): ScramSalt | null {
   if (!isScramVerifier(verifier)) return null;
   const [, iterations, salt = ""] = verifier.split(/[$:]/);
@@ -70,8 +75,8 @@ function base64(bytes: Uint8Array): string {
 }
 
 /**
- * Prepares a password as PostgreSQL and libpq do: with SASLprep (RFC 4013) if that is possible, otherwise unchanged. Like theirs, the
- * checks look at the mapped text before its normalisation.
+ * Prepares a password as PostgreSQL and libpq do: with SASLprep (RFC 4013) if that is possible, and otherwise
+ * unchanged. As in PostgreSQL, the checks run on the mapped text before it is normalised.
  */
 export function preparePassword(password: string): string {
   const codePoints = Array.from(password, (each) => each.codePointAt(0) ?? 0);
@@ -84,7 +89,10 @@ export function preparePassword(password: string): string {
   return String.fromCodePoint(...mapped).normalize("NFKC");
 }
 
-/** RFC 3454 section 6: right-to-left text starts and ends with such a character, or has none. */
+/**
+ * Checks the bidirectional rule of RFC 3454, section 6. Text that has a right-to-left character must start
+ * and end with one, and must have no left-to-right character.
+ */
 function isOneDirection(codePoints: readonly number[]): boolean {
   if (!codePoints.some((each) => isWithin(RIGHT_TO_LEFT, each))) return true;
   if (codePoints.some((each) => isWithin(LEFT_TO_RIGHT, each))) return false;

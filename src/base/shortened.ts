@@ -1,9 +1,13 @@
-/** Above every message of guacamole's own, and above a stack trace. */
+/**
+ * The length above which a message is shortened. The limit is longer than any of guacamole's own messages,
+ * and longer than a stack trace.
+ */
 export const MESSAGE_CHARACTERS_MAX = 4_000;
 
 /**
- * A message that may quote a value of any size, on its way into an answer, a terminal or the log. The middle is left out: the beginning
- * says what is wrong, and the end why, or what to do.
+ * Shortens a message that may quote a value of any size, before the message goes into a response, a terminal
+ * or the log. The middle is omitted, because the start says what is wrong, and the end says why or what to
+ * do.
  */
 export function shortened(message: string): string {
   if (message.length <= MESSAGE_CHARACTERS_MAX) return message;

@@ -1,4 +1,4 @@
-/** A name in quotes, as SQL takes it whatever is in it. */
+/** Quotes a name as an SQL identifier, whatever characters the name contains. */
 export function sqlName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }

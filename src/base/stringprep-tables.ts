@@ -1,4 +1,7 @@
-/** The tables of RFC 3454 (stringprep, Unicode 3.2) that SASLprep needs: sorted ranges of code points, both ends included. */
+/**
+ * The form of the tables of RFC 3454 (stringprep, Unicode 3.2) that SASLprep needs. Each table is a sorted
+ * list of ranges of code points, and a range includes both its ends.
+ */
 
 export type CodePointRanges = readonly (readonly [first: number, last: number])[];
 
@@ -10,7 +13,10 @@ a0 1680 2000-200b 202f 205f 3000`);
 export const NOTHING = toRanges(`
 ad 34f 1806 180b-180d 200b-200d 2060 fe00-fe0f feff`);
 
-/** Tables A.1 and C.1.2 to C.9: unassigned in Unicode 3.2, control characters, private use, tags, and the like. */
+/**
+ * Tables A.1 and C.1.2 to C.9: unassigned in Unicode 3.2, control characters, private use, tags, and the
+ * like.
+ */
 export const PROHIBITED = toRanges(`
 0-1f 7f-a0 221 234-24f 2ae-2af 2ef-2ff 340-341 350-35f 370-373 376-379 37b-37d 37f-383 38b 38d 3a2 3cf 3f7-3ff
 487 4cf 4f6-4f7 4fa-4ff 510-530 557-558 560 588 58b-590 5a2 5ba 5c5-5cf 5eb-5ef 5f5-60b 60d-61a 61c-61e 620

@@ -1,9 +1,13 @@
+/** Waits for a promise with a deadline. */
 import type { Clock } from "./clock.ts";
 
-/** Why the timer of a deadline is aborted. Without a reason each answer would create an error with its stack. */
+/**
+ * The reason with which the timer of a deadline is aborted. Without an explicit reason, each abort would
+ * create an error object with a stack trace.
+ */
 export const IN_TIME = "answered in time";
 
-/** There was no answer in time. The work may still continue. */
+/** The error for work that did not finish before its deadline. The work may still be running. */
 export class DeadlineExceeded extends Error {
   override readonly name = "DeadlineExceeded";
 
@@ -13,9 +17,10 @@ export class DeadlineExceeded extends Error {
 }
 
 /**
- * Waits for `work`, at most `deadlineMs`. It does not stop the work: that is up to its owner.
+ * Waits for `work`, but at most for `deadlineMs`. The work is not cancelled at the deadline: whoever started
+ * the work must do that.
  *
- * @throws {DeadlineExceeded} after that time; before it, any error of `work`.
+ * @throws {DeadlineExceeded} at the deadline. Before the deadline, any error of `work` is passed on.
  */
 export function within<T>(
   work: PromiseLike<T>,
@@ -27,7 +32,7 @@ export function within<T>(
   });
 }
 
-/** Like `within`, but after that time `ifLate` gives the result, or throws. */
+/** Waits like `within`, but calls `ifLate` at the deadline. `ifLate` supplies the result, or throws. */
 export async function withinOr<T, Late>(
   work: PromiseLike<T>,
   deadlineMs: number,

@@ -1,4 +1,7 @@
-/** Consensus for the main thread: it starts the Raft worker and answers from the worker's latest reports. */
+/**
+ * The main thread's side of consensus. It starts the Raft worker thread, forwards requests to it, and serves
+ * the cluster state, the Raft status and the observations from the worker's latest reports.
+ */
 
 import type { Clock } from "../base/clock.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
@@ -32,46 +35,60 @@ import {
 } from "./worker-protocol.ts";
 
 export interface ConsensusOptions {
-  /** The member has formed or joined a cluster (`store/identity.ts`). */
+  /**
+   * The member's SQLite database. The member must already have formed or joined a cluster
+   * (`store/identity.ts`).
+   */
   readonly databasePath: string;
   readonly memberId: MemberId;
   readonly credentials: PeerProof;
-  /** host:port on which other members are accepted. */
+  /** The host:port on which connections from other members are accepted. */
   readonly listen: string;
   readonly clock: Clock;
-  /** Different on each member and at each start. */
+  /** The seed of Raft's random election timeouts. It must differ between members and between starts. */
   readonly seed: number;
-  /** For tests. */
+  /** Overrides limits of the Raft engine, for tests. */
   readonly limits?: WorkerStart["limits"];
   readonly log: Log;
-  /** The member must end with this exit code at once. Nothing is written any more. */
+  /**
+   * Called when the member must exit immediately with this exit code. The worker writes nothing afterwards.
+   */
   readonly onFatal: (exitCode: number, message: string) => void;
-  /** For a joining member: it replays old entries up to this index, and answers nobody from them. Default: none. */
+  /**
+   * The start completes only when the Raft log is applied up to this index, so that a joining member serves
+   * nobody from the old entries that it replays. The default is 0.
+   */
   readonly readyFromIndex?: LogIndex;
-  /** Ends the wait for the first state. */
+  /** Aborts the wait for the first cluster state. */
   readonly signal?: AbortSignal;
 }
 
-/** Consensus of a member, with the proof of its identity. */
+/** `Consensus` with the additions that the member's process needs, such as renewing its certificate. */
 export interface MemberConsensus extends Consensus {
-  /** Uses this certificate for new connections. Existing ones continue. */
+  /** Uses this certificate for new connections. Established connections continue. */
   renew(credentials: PeerProof): void;
-  /** Replaces the known addresses of host names, on this thread and on the worker's. */
+  /** Replaces the known IP addresses of host names, in this thread and in the worker. */
   setAddresses(addresses: KnownAddresses): void;
-  /** Members of the clusters that this one was recovered from, which this member hears. */
+  /**
+   * The running members of the clusters from which this cluster was recovered, as far as this member has
+   * contact with them.
+   */
   readonly formerMembers: readonly HeardFormer[];
-  /** The newest event that was stored here before this process heard from any other member. 0: there was none. */
+  /**
+   * The id of the newest event that was in this member's store before this process had contact with any other
+   * member. 0 if there was no event.
+   */
   readonly eventIdAtStart: number;
 }
 
-/** The worker could not start. The message says why, and what to do. */
+/** The Raft worker could not start. The message gives the reason and the remedy. */
 export class ConsensusStartError extends Error {
   override readonly name = "ConsensusStartError";
 }
 
 /**
- * Starts the worker and resolves once the cluster state is known: at once if there is a log; for a joining member when the leader has
- * sent the state at its admission.
+ * Starts the Raft worker, and resolves once the cluster state is known. A member with a Raft log knows the
+ * state immediately. A joining member waits until the leader has sent the state up to its admission.
  *
  * @throws {ConsensusStartError} if the database or the port cannot be used.
  */
@@ -86,11 +103,17 @@ export async function startConsensus(options: ConsensusOptions): Promise<MemberC
   }
 }
 
-/** The difference between the clocks of two threads is the best of this many measurements. */
+/**
+ * The number of round trips that measure the offset between the two threads' clocks. The fastest round trip
+ * is used.
+ */
 const CLOCK_MEASUREMENTS = 5;
-/** More questions at a time are refused, so that a hanging worker does not fill the memory. */
+/**
+ * The largest number of pending requests to the worker. Further requests are refused, so that a hanging
+ * worker does not fill the memory.
+ */
 const REQUESTS_MAX = 4096;
-/** A worker that does not close in this time is ended. */
+/** A worker that does not close within this time is terminated. */
 const CLOSE_DEADLINE_MS = 3000;
 
 class ConsensusClient implements MemberConsensus {
@@ -98,7 +121,10 @@ class ConsensusClient implements MemberConsensus {
   eventIdAtStart = 0;
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
-  /** With whether each hears moves. */
+  /**
+   * Maps each listener to whether it also wants to be called when only other members' positions have
+   * advanced.
+   */
   readonly #listeners = new Map<(isNews: boolean) => void, boolean>();
   readonly #requests = new Map<RequestId, (message: FromWorker) => void>();
   readonly #observations = new Map<MemberId, Observation>();
@@ -109,13 +135,20 @@ class ConsensusClient implements MemberConsensus {
   #raft: RaftStatus | null = null;
   #reported: (FromWorker & { type: "observations" }) | null = null;
   #appliedIndex = 0 as LogIndex;
-  /** Add it to a time of the worker to get a time of `clock`. */
+  /** The offset that converts a time of the worker's clock to a time of `clock`, by addition. */
   #offsetMs = 0;
   #nextRequest = 1;
-  /** What the listeners have not been told yet. */
+  /**
+   * The kinds of change of which the listeners have not been notified yet. `news` is a significant change.
+   * `own` is a status of this member without a significant change. `move` means that only other members'
+   * positions have advanced.
+   */
   readonly #untold = new Set<"news" | "own" | "move">();
   #ownContent = "";
-  /** Messages for the worker, sent once per turn: one message costs as much as many together. */
+  /**
+   * The queued messages for the worker. They are posted as one batch, because a batch costs as much as a
+   * single message.
+   */
   #unsaid: ToWorker[] = [];
   #isEnded = false;
 
@@ -167,7 +200,7 @@ class ConsensusClient implements MemberConsensus {
   get observations(): ReadonlyMap<MemberId, Observation> {
     this.#readTimes();
     const own = this.#observations.get(this.#options.memberId);
-    // This member always hears itself.
+    // This member's last contact with itself is always the current time.
     if (own !== undefined) {
       this.#observations.set(this.#options.memberId, { ...own, heardAtMs: this.#options.clock.nowMs() });
     }
@@ -292,7 +325,10 @@ class ConsensusClient implements MemberConsensus {
     this.terminate();
   }
 
-  /** Each thread counts from its own start. The quickest round trip gives the best difference. */
+  /**
+   * Measures the offset of the worker's clock, because each thread's monotonic clock starts with that thread.
+   * The fastest round trip gives the most accurate offset.
+   */
   async #measureClock(): Promise<void> {
     const { clock } = this.#options;
     let bestMs = Number.POSITIVE_INFINITY;
@@ -311,7 +347,7 @@ class ConsensusClient implements MemberConsensus {
     }
   }
 
-  /** The worker knows members by their ids, and the log's reader by their names. */
+  /** Adds the member's name to a log line of the worker, which identifies members only by their ids. */
   #withName(fields: LogFields = {}): LogFields {
     const id = fields["peerId"] ?? fields["leaderId"] ?? fields["memberId"] ?? fields["to"] ?? fields["from"];
     if (typeof id !== "string") return fields;
@@ -386,7 +422,10 @@ class ConsensusClient implements MemberConsensus {
     this.#readTimes();
   }
 
-  /** Passing time is not a change. Callers with a deadline look again then. */
+  /**
+   * Updates the observations with the latest times in shared memory. New times notify no listener, so a
+   * caller with a deadline must read the observations again when the deadline is reached.
+   */
   #readTimes(): void {
     if (this.#reported === null) return;
     const { observations, times } = this.#reported;
@@ -395,7 +434,7 @@ class ConsensusClient implements MemberConsensus {
     });
   }
 
-  /** Once for all messages of a turn. */
+  /** Schedules one notification of the listeners for all changes in the same iteration of the event loop. */
   #notify(what: "news" | "own" | "move"): void {
     const untold = this.#untold;
     const isPlanned = untold.size > 0;
@@ -425,7 +464,7 @@ class ConsensusClient implements MemberConsensus {
     );
   }
 
-  /** Why no question can be asked now. Null: it can. */
+  /** Returns why no request can be sent to the worker at the moment, or null if one can. */
   #whyNot(): string | null {
     if (this.#isEnded) return "this member is shutting down";
     return this.#requests.size < REQUESTS_MAX

@@ -1,9 +1,16 @@
 /**
- * Everything that consensus needs, in a thread of its own: Raft, its clock, its disk, its sockets. The main thread can hang for seconds
- * while heartbeats are still sent.
+ * Runs everything that consensus needs in a separate thread: the Raft engine, its clock, its database and its
+ * sockets. The main thread can therefore hang for seconds while heartbeats are still sent.
  *
- * Events during a turn of the event loop only inform Raft. At the end of the turn they are written in one transaction, sent, and
- * reported to the main thread. This file connects the parts and runs the turns; each part has a file of its own.
+ * An incoming event, such as a message, a proposal or a tick, only changes the engine's memory and schedules
+ * an *iteration* (`#turn`). The iteration writes all accumulated changes in one transaction, sends the
+ * resulting messages, and reports to the main thread. The main thread always receives a new cluster state
+ * before the result of the command that caused it.
+ *
+ * A failed write or an exception in Raft stops the worker, which then sends and writes nothing more, and the
+ * process must exit.
+ *
+ * This file connects the worker's components and runs the iterations. Each component has a separate file.
  */
 
 import { dirname } from "node:path";
@@ -71,18 +78,24 @@ import {
   type WorkerStart,
 } from "./worker-protocol.ts";
 
-/** Entries that stay in the log of a member with a full disk. Followers that are further behind get a snapshot. */
+/**
+ * The number of applied entries that a member with a full disk retains in its Raft log. A follower that is
+ * further behind gets a snapshot.
+ */
 const TRAILING_ON_FULL_DISK = 64;
 
-/** The main thread may still be starting, and has PostgreSQL to stop. */
+/**
+ * How long the main thread has to exit after this member was removed. The main thread may still be starting,
+ * and must stop PostgreSQL.
+ */
 const RETIRE_MS_MAX = 30_000;
 
 export interface WorkerPorts {
   post(message: FromWorker): void;
-  /** Monotonic, of this thread. */
+  /** Returns the time of this thread's monotonic clock. */
   nowMs(): number;
   wallMs(): number;
-  /** Ends the process if the main thread hangs for so long. */
+  /** Kills the process after `graceMs`, in case the main thread hangs and does not exit. */
   killProcess(graceMs?: number): void;
 }
 
@@ -112,15 +125,17 @@ export class ConsensusWorker {
   #ticks: TickTiming;
   #raft: NodeStatus;
   #leadingSinceMs: number | null = null;
+  /** True if the leader has a significant status change that it has not yet sent to the followers. */
   #isDigestOwed = false;
   #isTurnPlanned = false;
   #isLeaving = false;
   #isEnded = false;
 
   /**
-   * Opens the database and reads the log.
+   * Opens the database and reads the Raft log.
    *
-   * @throws {StoreError} if the database is unusable, or another member's.
+   * @throws {StoreError} if the database is unusable or belongs to another member, or if this member was
+   * removed.
    */
   constructor(start: WorkerStart, ports: WorkerPorts, log: Log) {
     this.#start = start;
@@ -177,7 +192,7 @@ export class ConsensusWorker {
     this.#questions = this.#makeQuestions();
   }
 
-  /** Opens the peer port and starts to take part. Rejects if the port cannot be used. */
+  /** Opens the peer port and starts to take part in Raft. Rejects if the port cannot be used. */
   async run(): Promise<void> {
     const port = await this.#transport.listen();
     this.#ports.post({ type: "listening", port, lastEventId: this.#store.lastEventId });
@@ -191,7 +206,9 @@ export class ConsensusWorker {
     });
   }
 
-  /** Handles a request of the main thread, except `clock` and `start`, which the creator of this object answers. */
+  /**
+   * Handles a message from the main thread. `raft-worker.ts` itself handles `clock`, `addresses` and `start`.
+   */
   receive(message: ToWorker): void {
     this.#guard(() => {
       if (this.#raft.role === "leader") this.#catchUp();
@@ -213,13 +230,19 @@ export class ConsensusWorker {
     this.#waker.sleep();
   }
 
-  /** An event interrupts a sleep, whose time must not count against what begins now. */
+  /**
+   * Advances Raft's clock by the time that the thread has slept so far. Otherwise that time would be charged
+   * to timeouts that the interrupting event starts.
+   */
   #catchUp(): void {
     const ticks = this.#waker.takePassed();
     if (ticks > 0) this.#node.tick(ticks, ticks);
   }
 
-  /** Null: this member has no leader, or misses it. */
+  /**
+   * Returns the number of ticks for which the thread may sleep. Returns null if this member has no leader, or
+   * the leader's heartbeats are overdue.
+   */
   #sleepTicks(): number | null {
     const isLed = this.#raft.role === "follower" && this.#raft.leaderId !== null;
     if (isLed) return followerTicks(this.#ticks, this.#contact.quietMs);
@@ -258,7 +281,7 @@ export class ConsensusWorker {
     this.#transport.lookIfDue();
   }
 
-  /** The only function that writes to disk. */
+  /** Runs a step that writes to the Raft log. Any error stops the worker. */
   #write(step: () => void): void {
     try {
       step();
@@ -298,11 +321,11 @@ export class ConsensusWorker {
       this.#exchange.leaderChanged();
       this.#waker.sleep();
     }
-    // A snapshot changes the state without applied commands, and readers must see it.
+    // A snapshot changes the state without applying any command, and waiting reads must see the new state.
     this.#postState();
     this.#proposals.raftChanged(status.term, status.leaderId, status.appliedIndex);
     this.#reads.raftChanged();
-    // New proposals wait for the next turn.
+    // The proposals that were just retried are written in the next iteration.
     if (isLeading) this.#planTurn();
     this.#postRaft();
   }
@@ -354,7 +377,8 @@ export class ConsensusWorker {
       post: (message) => this.#ports.post(message),
       planTurn: () => this.#planTurn(),
       publish: (status, atMs) => {
-        // The heartbeats keep a follower's timer from ever firing, so this is what shows how late its thread wakes.
+        // A follower's timer never fires while heartbeats arrive. The delay of this message from the main
+        // thread therefore measures how late the worker wakes.
         const nowMs = this.#ports.nowMs();
         this.#waker.lateness.add(nowMs - atMs, nowMs, this.#timing.electionMsMin / 2);
         this.#exchange.publish(status, atMs);
@@ -462,7 +486,10 @@ export class ConsensusWorker {
 
   // --- Members ----------------------------------------------------------------------------------------------------
 
-  /** Only between two calls of `process()`, because it replaces the node. */
+  /**
+   * Applies a change of the spec's timing. This replaces the `RaftNode`, so it may be called only between two
+   * calls of `process()`.
+   */
   #followTiming(): void {
     const timing = this.#store.state?.spec.timing;
     if (timing === undefined || timing === this.#timing) return;
@@ -471,7 +498,7 @@ export class ConsensusWorker {
     if (isSame) return;
     this.#ticks = ticksOf(timing);
     this.#log.info("raft.timing-changed", { ...timing });
-    // As after a restart: everything that matters is on disk.
+    // Replacing the `RaftNode` is as safe as a restart, because all state that Raft must not lose is on disk.
     this.#node = this.#makeNode();
     this.#reads.forgetQuestions();
     this.#node.campaign();
@@ -482,7 +509,8 @@ export class ConsensusWorker {
   #connectPeers(): void {
     const { state, appliedIndex } = this.#store;
     const removed = state?.removed ?? [];
-    // This comes first, because connected members are told over their present connection.
+    // `setRemoved` must come first, because it notifies removed members over the connections that `setPeers`
+    // closes.
     this.#transport.setRemoved(new Map(removed.map(({ id }) => [id, appliedIndex])));
     this.#transport.setPeers(peersOf(this.#identity, state, appliedIndex));
     if (removed.some(({ id }) => id === this.#identity.memberId)) this.#leave(appliedIndex);
@@ -535,7 +563,7 @@ export class ConsensusWorker {
     });
   }
 
-  /** This member was removed from its cluster. */
+  /** Records that this member was removed from its cluster, and shuts the member down. */
   #leave(index: LogIndex): void {
     if (this.#isLeaving) return;
     const { databasePath } = this.#start;
@@ -543,25 +571,26 @@ export class ConsensusWorker {
     this.#retire(removalMessage(index, dirname(databasePath)));
   }
 
-  /** A recovery has replaced this member's cluster. */
+  /** Records that a recovery has replaced this member's cluster, and shuts the member down. */
   #giveWay(replacement: Replacement): void {
     if (this.#isLeaving) return;
     const { databasePath } = this.#start;
     try {
       writeReplacementNote(databasePath, replacement);
     } catch (error) {
-      // It stops all the same, and is told again at its next start.
+      // The member stops nevertheless. The recovered cluster will notify it again after its next start.
       this.#log.warn("member.replacement-not-kept", { problem: messageOf(error) });
     }
     this.#retire(replacementMessage(replacement, databasePath));
   }
 
-  /** It takes part no more, and neither does its PostgreSQL. */
+  /** Stops taking part in Raft, and makes the main thread stop PostgreSQL and exit. */
   #retire(message: string): void {
     if (this.#isLeaving) return;
     this.#isLeaving = true;
     this.#log.warn("raft.removed", { message });
-    // Not within a turn: a leader may have to transfer the leadership first.
+    // The shutdown runs outside the current iteration, because a leader may need further iterations to
+    // transfer the leadership first.
     setImmediate(() =>
       this.#guard(() =>
         this.#stepDownThen(() => {
@@ -584,7 +613,7 @@ export class ConsensusWorker {
     this.#fail(EXIT_DIVERGED, message, null);
   }
 
-  /** The worker could not start: closes the database and releases its lock. */
+  /** Closes the database and releases its lock, after the worker has failed to start. */
   abandon(): void {
     this.#end();
     this.#store.close();
@@ -601,6 +630,7 @@ export class ConsensusWorker {
     this.#transport.close();
   }
 
+  /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
   #guard(step: () => void): void {
     if (this.#isEnded) return;
     try {
@@ -610,7 +640,10 @@ export class ConsensusWorker {
     }
   }
 
-  /** An exception of Raft is a bug in guacamole, and ends the process. */
+  /**
+   * Runs a step. An exception from Raft is a bug in guacamole, so it stops the worker and terminates the
+   * process.
+   */
   #orFail<Result>(step: () => Result): Result {
     try {
       return step();
@@ -621,7 +654,10 @@ export class ConsensusWorker {
     }
   }
 
-  /** From here on nothing is sent or written, and the process must end. */
+  /**
+   * Stops the worker because of a fatal error. Nothing is sent or written afterwards, and the process must
+   * exit.
+   */
   #fail(exitCode: number, message: string, error: unknown): void {
     this.#log.error("consensus.failed", {
       exitCode,
@@ -634,7 +670,7 @@ export class ConsensusWorker {
   }
 }
 
-/** The worker has ended. This only unwinds the stack. */
+/** Thrown after the worker has stopped, only to unwind the stack. */
 class EndedError extends Error {
   override readonly name = "EndedError";
 }

@@ -1,6 +1,15 @@
 /**
- * Both sides of a recovery (`cluster/members/former-clusters.ts`): looks for members of former clusters and tells them that they are
- * replaced, and answers when this member is told so. It runs in Raft's thread, which listens before PostgreSQL is started.
+ * Fences the members of a cluster that a recovery has replaced (`cluster/members/former-clusters.ts`). If
+ * they booted again, they could form a majority and run a second primary.
+ *
+ * This class plays both sides. In the recovered cluster it dials the former members' addresses, and sends
+ * each member a notice of the recovery. In a former cluster it answers such a notice with a verdict, and
+ * stops this member if the verdict requires that.
+ *
+ * A recovery may have run on a copy of a healthy cluster. Unless an operator has confirmed the recovery, all
+ * reachable former members are therefore asked first, and they are stopped only if none objects.
+ *
+ * The class runs in the Raft thread, which listens before PostgreSQL is started.
  */
 
 import type { ClusterId, MemberId } from "../base/ids.ts";
@@ -28,10 +37,13 @@ import type { LifeEvidence } from "./life-evidence.ts";
 import type { Replacement } from "./removal-note.ts";
 
 const DIAL_DEADLINE_MS = 1000;
-/** Hosts that have not come back for so long are looked for less often. One that can dial is still told at once. */
+/**
+ * For this long after a recovery, the former members' addresses are dialed at every poll, and afterwards less
+ * often. A former member that dials this cluster is always notified immediately.
+ */
 const EAGER_MS = 30 * 24 * 3_600_000;
 const LATE_ROUND_MS = 10_000;
-/** A member that was not heard for so long does not run. */
+/** A former member is considered stopped after this long without contact. */
 const SILENT_MS = 15_000;
 const MEETINGS_MAX = 64;
 const HEARD_MAX = 64;
@@ -39,7 +51,7 @@ const HEARD_MAX = 64;
 export interface FormerWatchOptions {
   readonly clusterId: ClusterId;
   readonly selfId: MemberId;
-  /** Of the newest command in the log when this process started. */
+  /** The time of the newest command in the Raft log when this process started. Null if there was none. */
   readonly workedAtMs: number | null;
   readonly evidence: LifeEvidence;
   readonly state: () => Pick<ClusterState, "members" | "formerClusters"> | null;
@@ -48,9 +60,12 @@ export interface FormerWatchOptions {
   readonly hasLeader: () => boolean;
   readonly nowMs: () => number;
   readonly wallMs: () => number;
-  /** Called when the list changes. */
+  /** Called when the list of running former members changes. */
   readonly onHeard: (formers: readonly HeardFormer[]) => void;
-  /** This member must stop. It answers afterwards. */
+  /**
+   * Called when this member must stop, because a recovery has replaced its cluster. The verdict is sent after
+   * this call.
+   */
   readonly onReplaced: (replacement: Replacement) => void;
   readonly log: Log;
 }
@@ -63,10 +78,11 @@ interface Heard extends HeardFormer {
 export class FormerWatch {
   readonly #options: FormerWatchOptions;
   readonly #heard = new Map<MemberId, Heard>();
-  /** The clusters of which every member in reach has had the chance to object. */
+  /** The former clusters whose reachable members have all had the chance to object. */
   readonly #asked = new Set<ClusterId>();
   readonly #sockets = new Set<SecureSocket>();
   readonly #complaints = new LogLimiter();
+  /** When this process first and last had a Raft leader. Null if it has never had one. */
   #led: OwnKnowledge["led"] = null;
   #round: Promise<void> | null = null;
   #roundAtMs = Number.NEGATIVE_INFINITY;
@@ -77,7 +93,10 @@ export class FormerWatch {
     this.#options = options;
   }
 
-  /** Call it about once a second. Resolves when the former members' addresses have been tried. */
+  /**
+   * Records whether this member has a leader, and dials the former members' addresses if that is due. Must be
+   * called about once a second. Resolves when all addresses have been tried.
+   */
   look(): Promise<void> {
     const { state, evidence, hasLeader, nowMs, wallMs } = this.#options;
     const untilMs = wallMs();
@@ -97,7 +116,7 @@ export class FormerWatch {
     return this.#round ?? Promise.resolve();
   }
 
-  /** Takes over a socket, and closes it. */
+  /** Exchanges a notice and a verdict with a member of another cluster, and then closes the socket. */
   async meet(socket: SecureSocket, stranger: Stranger): Promise<void> {
     try {
       if (this.#isClosed || this.#sockets.size >= MEETINGS_MAX) return;
@@ -129,11 +148,15 @@ export class FormerWatch {
     await tryEach();
     const fresh = [...this.#running()].filter((id) => !this.#asked.has(id));
     for (const id of fresh) this.#asked.add(id);
-    // Those that have agreed are about to take writes.
+    // The second round follows immediately, because the members that have agreed to stop are about to accept
+    // writes.
     if (fresh.length > 0) await tryEach();
   }
 
-  /** That nobody answers, or somebody without this cluster's CA, is what is hoped for. */
+  /**
+   * Dials one former address. A failure is the desired result, because it means that nothing answers there,
+   * or only a host without a certificate of this cluster's CA.
+   */
   #try(text: string): Promise<void> {
     const address = parseAddress(text);
     if (!address.ok || this.#isClosed) return Promise.resolve();

@@ -1,6 +1,7 @@
 /**
- * Watches the member's store: how long commits take, and what happens on a full disk. A full disk undoes a transaction cleanly, so the
- * same one is tried once more in the store's reserve. Any other error is thrown, and the process must end.
+ * Wraps the Raft log's store to measure how long its commits take, and to handle a full disk. A full disk
+ * rolls a transaction back cleanly, so the transaction is tried once more in the disk space that the store
+ * has reserved. Any other error is thrown, and the process must then exit.
  */
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -10,23 +11,37 @@ import { DiskFullError } from "../store/store-error.ts";
 import { COMMIT_SLOW_MS } from "./leadership/hand-over.ts";
 import { SlidingMax } from "./status/sliding-max.ts";
 
-/** Somebody may fill the disk, or free space on it, at any time. */
+/**
+ * The interval between checks of the free space, because another program may fill the disk or free space at
+ * any time.
+ */
 const LOOK_EVERY_MS = 10_000;
 
-/** The log grows into the reserve, so after this much the next look does not wait. */
+/**
+ * The free space is checked early after this many bytes were written, because the Raft log grows into the
+ * reserved space.
+ */
 const LOOK_EVERY_BYTES = 256 * 1024;
 
-/** About what an entry takes besides its data, with its reply and its event. */
+/**
+ * The approximate space that a log entry needs in addition to its data, including its reply and its event.
+ */
 const ENTRY_BYTES = 512;
 
-/** Each entry may change a page, and all pages of a transaction must fit into the reserve of the WAL. */
+/**
+ * The number of entries that one transaction deletes on a full disk. Each entry may change a page, and all
+ * changed pages must fit into the reserved space of SQLite's WAL.
+ */
 const COMPACTED_AT_ONCE_ON_FULL_DISK = 256;
 
 export interface GuardOptions {
   readonly store: LogStore;
-  /** Fills the store's reserve up. @returns whether it is there, and the disk has room besides. */
+  /**
+   * Refills the disk space that the store reserves.
+   * @returns whether the reserve is complete and the disk has further free space.
+   */
   readonly keepReserve: () => boolean;
-  /** Lets the next write use the space that the store has already. */
+  /** Makes the next write reuse the space that SQLite's WAL file already occupies. */
   readonly reuseSpace: () => void;
   readonly nowMs: () => number;
   readonly log: Log;
@@ -44,7 +59,7 @@ export class GuardedStore implements LogStore {
     this.#options = options;
   }
 
-  /** The disk is full, and the member lives on its store's reserve. */
+  /** True if the disk is full, so that the store writes into its reserved space. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -61,7 +76,10 @@ export class GuardedStore implements LogStore {
     return this.#options.store.termAt(index);
   }
 
-  /** @throws {DiskFullError} if the second attempt meets a full disk, too; any other error of the disk. */
+  /**
+   * @throws {DiskFullError} if the second attempt also finds the disk full. Any other disk error is thrown
+   * unchanged.
+   */
   commit(batch: StoreBatch): readonly Applied[] {
     const { nowMs, store } = this.#options;
     const beganMs = nowMs();
@@ -73,7 +91,7 @@ export class GuardedStore implements LogStore {
     return applied;
   }
 
-  /** @throws like `commit`. */
+  /** @throws the same errors as `commit`. */
   compact(upTo: LogIndex): EntryId {
     const { store } = this.#options;
     return this.#withRoom(() => {
@@ -86,11 +104,12 @@ export class GuardedStore implements LogStore {
   }
 
   /**
-   * Call it after each turn. It keeps the reserve filled, and calls `compact` once when the disk has become full. Writes within the reserve
-   * do not fail, so it does not wait for one that does.
+   * Refills the reserved space, and calls `compact` once when the disk has become full. Must be called in
+   * each iteration of the worker. Writes into the reserved space succeed, so a full disk must be detected
+   * without waiting for a failed write.
    *
    * @returns whether `isFull` has changed.
-   * @throws like `commit`.
+   * @throws the same errors as `commit`.
    */
   keepRoom(compact: () => void): boolean {
     const { keepReserve, log, nowMs } = this.#options;

@@ -1,10 +1,13 @@
-/** Questions of other members to this member's main thread. Their number is limited, and each gets an answer or a timeout. */
+/**
+ * Forwards calls from other members to this member's main thread. The number of pending calls is limited, and
+ * each call gets an answer or a timeout.
+ */
 import type { MemberId } from "../base/ids.ts";
 import type { Answer, RequestId } from "./worker-protocol.ts";
 
-/** More at a time are refused. */
+/** The largest number of pending calls. Further calls are refused. */
 export const INCOMING_CALLS_MAX = 256;
-/** If the main thread does not answer in this time, the other member gets an error. */
+/** If the main thread does not answer within this time, the calling member gets an error. */
 const DEADLINE_MS = 30_000;
 
 type Pass = (requestId: RequestId, from: MemberId, method: string, payload: unknown) => void;

@@ -2,10 +2,16 @@ import type { LogIndex } from "../base/ids.ts";
 import { decodeEntry } from "../cluster/command-codec.ts";
 import type { SqliteLogStore } from "../store/sqlite-log-store.ts";
 
-/** Elections and sessions write entries without a time. */
+/**
+ * The number of latest entries that are searched for a command. Elections and sessions write entries that
+ * have no timestamp.
+ */
 const ENTRIES_MAX = 64;
 
-/** The time of the newest command that this member has applied. Null: the end of its log has none. */
+/**
+ * Returns the timestamp of the newest command that this member has applied, or null if the latest entries of
+ * its Raft log contain no command.
+ */
 export function lastWorkOf(store: SqliteLogStore): number | null {
   const from = Math.max(store.load().floor.index, store.appliedIndex - ENTRIES_MAX) + 1;
   const count = store.appliedIndex - from + 1;

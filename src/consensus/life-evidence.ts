@@ -1,6 +1,7 @@
 /**
- * What speaks against an unconfirmed recovery (`former-watch.ts`), in files beside the database. A member that had forgotten it in a
- * power cut would agree to stop a healthy cluster.
+ * Stores the evidence against an unconfirmed recovery (`former-watch.ts`) in files beside the database: the
+ * objections to each recovery, and when this member last had a Raft leader. A member that lost this evidence
+ * in a power failure would agree to stop a healthy cluster.
  */
 import { readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -11,20 +12,26 @@ import { parseJson } from "../base/nesting.ts";
 import { type Notice, OBJECTIONS, type Objection } from "../cluster/members/former-clusters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 
-/** Names one recovery, also after the recovered cluster has been recovered in its turn. */
+/** Identifies one recovery, even after the recovered cluster has itself been recovered. */
 type Recovery = Pick<Notice, "clusterId" | "survivorId" | "recoveredAtMs">;
 
-/** A drill each day for more than two years. The oldest are forgotten. */
+/**
+ * The number of stored objections, which is enough for a daily drill over more than two years. The oldest
+ * objections are dropped.
+ */
 const OBJECTIONS_MAX = 1000;
 const LED_NOTE_MS = 10_000;
 
 export class LifeEvidence {
-  /** When an earlier process last had a leader. Null: never. */
+  /** When an earlier process of this member last had a Raft leader. Null if none ever had one. */
   readonly ledBeforeMs: number | null;
   readonly #objectionsFile: string;
   readonly #ledFile: string;
   readonly #log: Log;
-  /** Null: the file cannot be read, and may hold an objection to any recovery. */
+  /**
+   * The objection to each recovery. Null if the file cannot be read, in which case every recovery is treated
+   * as objected to.
+   */
   readonly #objections: Map<string, Objection> | null;
   readonly #failing = new Set<string>();
   #isUnwritten = false;
@@ -39,12 +46,15 @@ export class LifeEvidence {
     this.ledBeforeMs = statSync(this.#ledFile, { throwIfNoEntry: false })?.mtimeMs ?? null;
   }
 
-  /** Null: nobody is known to have objected. */
+  /** Returns the recorded objection to a recovery, or null if no member is known to have objected. */
   objectionTo(recovery: Recovery): Objection | null {
     return this.#objections === null ? "lived-on" : (this.#objections.get(keyOf(recovery)) ?? null);
   }
 
-  /** The first objection to a recovery is final. If the disk refuses, it holds in this process until `flush` succeeds. */
+  /**
+   * Records an objection. The first objection to a recovery is final. If the write fails, the objection
+   * exists only in this process's memory until `flush` succeeds.
+   */
   keep(recovery: Recovery, objection: Objection): void {
     if (this.#objections === null || this.objectionTo(recovery) !== null) return;
     this.#objections.set(keyOf(recovery), objection);
@@ -66,8 +76,9 @@ export class LifeEvidence {
   }
 
   /**
-   * This member has a leader. The log does not show that: commits in PostgreSQL write no entry. The time is that of an empty file, which
-   * needs no space and no sync, and Raft does not wait for it. It never rejects.
+   * Records that this member has a Raft leader. The Raft log does not show this, because commits in
+   * PostgreSQL write no entry to it. The time is stored as the modification time of an empty file, which
+   * needs no disk space and no sync, and Raft does not wait for it. Never rejects.
    */
   async noteLed(wallMs: number): Promise<void> {
     if (this.#isNoting || Math.abs(wallMs - this.#notedAtMs) < LED_NOTE_MS) return;
@@ -88,7 +99,7 @@ export class LifeEvidence {
     const file = this.#objectionsFile;
     try {
       const kept = Object.entries(parseJson(readFileSync(file, "utf8")) as Record<string, unknown>);
-      // A later release may know more reasons.
+      // An unknown reason is still an objection, because a later release may have written it.
       return new Map(kept.map(([key, why]) => [key, OBJECTIONS.find((each) => each === why) ?? "lived-on"]));
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "ENOENT") return new Map();

@@ -1,4 +1,7 @@
-/** The rules with logging: if they fail at a command, the member's log says why. The cluster state does not. */
+/**
+ * Wraps `apply` so that an exception during a command is written to the member's log. The cluster state does
+ * not record the exception.
+ */
 import type { Log } from "../base/log.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Rules } from "../store/state-machine.ts";

@@ -1,4 +1,4 @@
-/** Whom this member stays connected with. */
+/** Lists the members with which this member stays connected, and their addresses. */
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { PeerAddress } from "../peer/link.ts";
@@ -10,11 +10,14 @@ export function peersOf(
   appliedIndex: LogIndex,
 ): readonly PeerAddress[] {
   const peers = new Map<MemberId, PeerAddress>();
-  // While a joiner replays the past, the state may name members that have moved or gone, and not yet its leader.
+  // While a joining member replays old entries, the state may list members that have since moved or were
+  // removed, and may not list the leader yet. So the peers that are stored with its identity are used too.
   if (appliedIndex <= promotableFrom) for (const { id, address } of known) peers.set(id, { id, address });
   for (const { id, peerAddress } of state?.members ?? []) {
     const here = known.filter(({ insteadOf }) => insteadOf === peerAddress);
-    // A new machine may have taken the place of the one that moved. And either may have moved back since an operator set the address.
+    // An operator has set a new address in place of the member's address in the state. The override also
+    // applies to another member id at that address, because a new member may have replaced the one that
+    // moved. Both addresses are dialed, because the member may have moved back since.
     const moved = here.find((each) => each.id === id) ?? here[0];
     const peer =
       moved === undefined ? { address: peerAddress } : { address: moved.address, formerAddress: peerAddress };

@@ -1,4 +1,7 @@
-/** The desired configuration. It is tried until it is in effect, replaced by another, or the leadership is lost. */
+/**
+ * Holds the desired Raft configuration. The change is retried until it is in effect, another target replaces
+ * it, or this member loses the leadership.
+ */
 import type { ConfigTarget } from "../cluster/consensus.ts";
 import type { NodeStatus, RaftNode } from "../raft/node.ts";
 
@@ -20,7 +23,9 @@ export class PendingConfigChange {
   #target: ConfigTarget | null = null;
   #refusal: string | null = null;
 
-  /** Why it is not in effect yet. Null: none is desired, or nothing is in the way. */
+  /**
+   * Why the desired configuration is not in effect yet. Null if no change is desired, or nothing prevents it.
+   */
   get refusal(): string | null {
     return this.#refusal;
   }
@@ -34,7 +39,7 @@ export class PendingConfigChange {
     this.#refusal = null;
   }
 
-  /** @returns whether the refusal changed. */
+  /** Tries to change Raft's configuration to the target. @returns whether `refusal` may have changed. */
   attempt(node: RaftNode, status: NodeStatus): boolean {
     if (this.#target === null) return false;
     if (status.role !== "leader") {
@@ -43,7 +48,7 @@ export class PendingConfigChange {
     }
     const answer = node.changeConfig(this.#target);
     const before = this.#refusal;
-    // The configuration is in effect.
+    // The target configuration is in effect, so no further attempt is needed.
     if (answer.ok && answer.id === null && !status.isConfigPending && status.config.outgoing.length === 0)
       this.#target = null;
     this.#refusal = answer.ok ? null : SENTENCES[answer.reason];

@@ -1,4 +1,4 @@
-/** Entry file of the Raft worker's thread. (In the compiled binary: `main/raft-worker.ts`.) */
+/** The entry file of the Raft worker's thread. The compiled binary enters through `main/raft-worker.ts`. */
 
 import type { Log, LogFields } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -8,15 +8,18 @@ import { EXIT_CONSENSUS_BROKEN, type FromWorker, type ToWorker } from "./worker-
 
 declare const self: Worker;
 
-/** How long the main thread has to end the process cleanly. */
+/** How long the main thread has to exit cleanly before the worker kills the process. */
 const GRACE_MS = 1000;
 
 let worker: ConsensusWorker | null = null;
 
-/** Messages since the main thread was last informed. */
+/** The messages that have not been posted to the main thread yet. */
 let unsaid: FromWorker[] = [];
 
-/** Sent together after this turn: one message costs the main thread as much as many together. */
+/**
+ * Queues a message for the main thread. The queue is posted as one batch, because a batch costs the main
+ * thread as much as a single message.
+ */
 function post(message: FromWorker): void {
   if (unsaid.length === 0) queueMicrotask(tell);
   unsaid.push(message);

@@ -1,7 +1,9 @@
 /**
- * Linearizable reads: asks the leader for the index that was committed when the read began, and waits until that is applied here. Each
- * attempt has its own number, so a late answer to an earlier one confirms nothing. Reads that arrive during a question share the next
- * one.
+ * Implements linearizable reads with Raft's ReadIndex: asks the leader for its commit index after the read
+ * has started, and waits until this member has applied that index.
+ *
+ * Each request to the leader is tracked separately, so a late answer to an earlier request confirms nothing.
+ * Reads that arrive while a request is in flight share the next request.
  */
 
 import type { LogIndex, MemberId } from "../base/ids.ts";
@@ -10,26 +12,30 @@ import type { BarrierResult } from "../cluster/consensus.ts";
 import type { ReadId, ReadState } from "../raft/engine/read-state.ts";
 
 export interface ReadPorts {
-  /** Null: this member leads. `undefined`: no leader is known. */
+  /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
-  /** Asks this member's own Raft, which answers by `confirmed`. @returns the reason if it refuses, or null. */
+  /**
+   * Requests a read index from this member's own Raft engine, which answers through `confirmed`.
+   * @returns why Raft refuses the request, or null if it accepts it.
+   */
   readHere(id: ReadId): string | null;
-  /** Asks the leader for the index. Rejects if there is no answer. */
+  /** Requests a read index from the leader over the network. Rejects if the leader does not answer. */
   readThere(leader: MemberId, deadlineMs: number): Promise<LogIndex>;
   appliedIndex(): LogIndex;
 }
 
-/** More waiting reads are refused. */
+/** The largest number of pending reads. Further reads are refused. */
 export const READS_MAX = 4096;
 const RETRY_MS = 50;
-/** If a leader does not answer in this time, it is asked again. */
+/** If the leader does not answer within this time, the request is sent again. */
 const ASK_MS = 1000;
 
 interface Read {
   readonly done: (result: BarrierResult) => void;
   readonly deadline: ReturnType<typeof setTimeout>;
-  /** Null until the leader has answered. */
+  /** The log index that must be applied before the read completes. Null until the leader has answered. */
   index: LogIndex | null;
+  /** Why the read has not completed yet. */
   reason: string;
 }
 
@@ -37,10 +43,10 @@ export class Reads {
   readonly #ports: ReadPorts;
   readonly #countMax: number;
   readonly #open = new Set<Read>();
-  /** Reads without a question yet. */
+  /** The reads for which no read index has been requested yet. */
   #waiting = new Set<Read>();
   #asking: { readonly reads: ReadonlySet<Read>; readonly leader: MemberId | null } | null = null;
-  /** Questions to this member's own Raft. */
+  /** The callbacks of the pending requests to this member's own Raft engine. */
   readonly #here = new Map<ReadId, (index: LogIndex | null) => void>();
   #nextId = 1;
   #retry: ReturnType<typeof setTimeout> | null = null;
@@ -50,7 +56,7 @@ export class Reads {
     this.#countMax = countMax;
   }
 
-  /** Calls `done` once, within `deadlineMs`. */
+  /** Starts a read, and calls `done` exactly once, within `deadlineMs`. */
   add(deadlineMs: number, done: (result: BarrierResult) => void): void {
     if (this.#open.size >= this.#countMax) {
       done({ kind: "unknown", reason: `overloaded: ${this.#open.size} reads are waiting on this member` });
@@ -67,14 +73,17 @@ export class Reads {
     this.#ask();
   }
 
-  /** For another member, if this one leads. Rejects if it cannot tell. */
+  /**
+   * Returns a read index for another member's read. Rejects if this member cannot confirm that it is the
+   * leader.
+   */
   async indexForOther(): Promise<LogIndex> {
     const index = await this.#readHere();
     if (index === null) throw new Error("the Raft leader changed: try again");
     return index;
   }
 
-  /** This member's own Raft has answered. */
+  /** Handles the read indexes with which this member's own Raft engine has answered. */
   confirmed(reads: readonly ReadState[]): void {
     for (const { id, index } of reads) {
       const resolve = this.#here.get(id);
@@ -83,12 +92,15 @@ export class Reads {
     }
   }
 
-  /** This member's Raft was replaced, and the new one does not know the questions. */
+  /**
+   * Fails the pending requests to this member's own Raft engine, because the engine was replaced or is
+   * stopping, and will never answer them.
+   */
   forgetQuestions(): void {
     this.confirmed([...this.#here.keys()].map((id) => ({ id, index: null })));
   }
 
-  /** Entries were applied, or the leader has changed. */
+  /** Must be called when entries were applied or the leader has changed. */
   raftChanged(): void {
     const appliedIndex = this.#ports.appliedIndex();
     for (const read of this.#open) {

@@ -1,6 +1,7 @@
 /**
- * A file beside the database that says that this member was removed from its cluster, or that a recovery has replaced the cluster. The next start reads it and reports it, instead
- * of trying to take part.
+ * Manages `removed.json`, a file beside the database. It records that this member was removed from its
+ * cluster, or that a recovery has replaced the cluster. At its next start the member reports the reason, and
+ * does not try to take part in Raft.
  */
 
 import { readFileSync, rmSync } from "node:fs";
@@ -14,19 +15,19 @@ function pathOf(databasePath: string): string {
   return join(dirname(databasePath), "removed.json");
 }
 
-/** It never fails: otherwise the other members say it again at the next start. */
+/** Records that this member was removed. Never throws. */
 export function writeRemovalNote(databasePath: string, index: number): void {
   try {
     writeDurably(pathOf(databasePath), `${JSON.stringify({ removedAtIndex: index })}\n`);
   } catch {
-    // Then the next start finds out again.
+    // Without the file, the other members report the removal again at the next start.
   }
 }
 
-/** A recovery that has given this member's cluster up. */
+/** A recovery that has replaced this member's cluster. `by` is the id of the recovered cluster. */
 export interface Replacement {
   readonly by: ClusterId;
-  /** The host that said so. */
+  /** The IP address of the host that reported the recovery. */
   readonly address: string;
   readonly recoveredAt: string;
 }
@@ -36,12 +37,19 @@ interface Note {
   readonly replaced?: Replacement;
 }
 
-/** Earlier releases take it for a removal, and stay out too. @throws if the disk refuses. */
+/**
+ * Records that a recovery has replaced this member's cluster. Earlier releases read the file as a removal, so
+ * they do not take part either.
+ * @throws if the file cannot be written.
+ */
 export function writeReplacementNote(databasePath: string, replaced: Replacement): void {
   writeDurably(pathOf(databasePath), `${JSON.stringify({ replaced })}\n`);
 }
 
-/** After a recovery on this host: the cluster that was replaced is no longer this member's. */
+/**
+ * Deletes the record of a replacement after a recovery on this host, because the member then belongs to a new
+ * cluster instead of the replaced one.
+ */
 export function liftReplacement(databasePath: string): void {
   if (readNote(databasePath)?.replaced !== undefined) rmSync(pathOf(databasePath));
 }
@@ -50,17 +58,20 @@ function readNote(databasePath: string): Note | null {
   try {
     return parseJson(readFileSync(pathOf(databasePath), "utf8")) as Note | null;
   } catch {
-    // No file, or an incomplete one.
+    // The file is missing or incomplete.
     return null;
   }
 }
 
-/** False also for a former member of a recovery, whose state is the way back. */
+/**
+ * Checks whether this member was removed from its cluster. Returns false if a recovery has replaced the
+ * cluster, because the member's state must then be retained in case the operator returns to the old cluster.
+ */
 export function wasRemoved(databasePath: string): boolean {
   return typeof readNote(databasePath)?.removedAtIndex === "number";
 }
 
-/** Why this member may not start. Null: it may. */
+/** Returns why this member must not start, or null if it may start. */
 export function whyRemoved(databasePath: string): string | null {
   const note = readNote(databasePath);
   if (note === null) return null;
@@ -77,7 +88,7 @@ export function removalMessage(index: number, dataDirectory: string): string {
   return `this member was removed from its cluster (at Raft log entry ${index}). To use this host again, empty ${dataDirectory} and join as a new member with the command that 'guacamole member add' prints on another member`;
 }
 
-/** Why a host that was copied, or set back to a snapshot, takes no part. */
+/** Explains why a host must not take part after it was copied, or restored from a snapshot. */
 export function otherDiskMessage(
   { hadIndex }: OtherDisk,
   { name, dataDirectory }: { readonly name: string; readonly dataDirectory: string },

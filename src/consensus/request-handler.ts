@@ -1,4 +1,6 @@
-/** Answers requests of the member's own main thread and of other workers. */
+/**
+ * Handles the requests that the Raft worker receives from its main thread and from other members' workers.
+ */
 
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -27,7 +29,7 @@ export interface RequestPorts {
   readonly snapshots: SnapshotTraffic;
   readonly incoming: IncomingCalls;
   post(message: FromWorker): void;
-  /** Raft has new work. */
+  /** Schedules an iteration of the worker, because Raft has new work. */
   planTurn(): void;
   publish(status: MemberStatus | number, atMs: number): void;
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
@@ -38,7 +40,7 @@ export interface RequestPorts {
   outcomeOf(commandId: string): Outcome | null;
   close(): void;
   leaderId(): MemberId | null;
-  /** As far as this member knows. */
+  /** Checks whether `id` is a member of the cluster, as far as this member knows. */
   isMember(id: MemberId): boolean;
   stateHashAt(index: LogIndex): string | null;
   endDiverged(index: LogIndex): void;
@@ -51,7 +53,9 @@ export class RequestHandler {
     this.#ports = ports;
   }
 
-  /** The creator of the worker answers `clock` and `start`. */
+  /**
+   * Handles a message from the main thread. `raft-worker.ts` itself handles `clock`, `addresses` and `start`.
+   */
   fromMain(message: ToWorker): void {
     const { proposals, reads, snapshots, incoming, post } = this.#ports;
     switch (message.type) {
@@ -107,10 +111,14 @@ export class RequestHandler {
     this.#ports.planTurn();
   }
 
-  /** Errors here are caused by the request, and go back to the caller. */
+  /**
+   * Handles a call from another member. An error is the fault of the request, so it is returned to the caller
+   * and does not stop the worker.
+   */
   async fromMember(from: MemberId, method: string, payload: unknown): Promise<unknown> {
     const { desk, reads, snapshots, incoming, planTurn } = this.#ports;
-    // What Raft itself says is heard from everybody: a member that was away may not know its leader yet.
+    // Snapshot calls are accepted before the check of membership, like Raft's messages, because a member that
+    // was down may not know its leader yet.
     const ofRaft = snapshots.onCall(from, method, payload);
     if (ofRaft !== null) return await ofRaft;
     if (!this.#ports.isMember(from)) throw new Error(`${from} is not a member of this cluster`);
@@ -143,7 +151,11 @@ export class RequestHandler {
     );
   }
 
-  /** Only the leader's report counts, and only about this member's present state, not about an older one. */
+  /**
+   * Stops this member if the leader reports another hash for an index than this member's state has there.
+   * Reports from other members are ignored, and so are reports on an index whose hash this member does not
+   * have.
+   */
   #onAccused(from: MemberId, payload: unknown): void {
     const told = parseDivergence(payload);
     if (told === null || from !== this.#ports.leaderId()) return;

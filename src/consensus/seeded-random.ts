@@ -1,6 +1,9 @@
 import type { Random } from "../base/random.ts";
 
-/** Random numbers from a seed (the mulberry32 generator): good enough for election timeouts, not for secrets. */
+/**
+ * Returns a seeded random number generator (mulberry32). It is good enough for election timeouts, but must
+ * not be used for secrets.
+ */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   const next = (): number => {

@@ -1,12 +1,19 @@
-/** Sends the cluster state from one thread to the other: only changed parts, because it may contain thousands of roles. */
+/**
+ * Sends the cluster state from the Raft worker to the main thread. Only the changed top-level fields are
+ * sent, because the state may contain thousands of roles.
+ */
 import type { ClusterState } from "../cluster/state.ts";
 
 export interface StateParts {
   readonly changed: Partial<ClusterState>;
+  /** The names of the fields that the new state does not have. */
   readonly gone: readonly string[];
 }
 
-/** The parts that turn `before` into `after`. `before` null: the receiver has nothing yet. */
+/**
+ * Returns the fields in which `after` differs from `before`. `before` is null if the receiver has no state
+ * yet.
+ */
 export function partsToTell(before: ClusterState | null, after: ClusterState): StateParts {
   const known = new Map<string, unknown>(Object.entries(before ?? {}));
   const changed = Object.entries(after).filter(
@@ -16,7 +23,7 @@ export function partsToTell(before: ClusterState | null, after: ClusterState): S
   return { changed: Object.fromEntries(changed), gone };
 }
 
-/** The receiver's side. */
+/** Applies the received changes to the receiver's copy of the state. */
 export function withParts(before: ClusterState | null, { changed, gone }: StateParts): ClusterState {
   const kept = Object.entries(before ?? {}).filter(([name]) => !gone.includes(name));
   return { ...Object.fromEntries(kept), ...changed } as ClusterState;

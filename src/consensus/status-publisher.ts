@@ -1,4 +1,7 @@
-/** Reports to the main thread: each change once. Passing time wakes nobody. */
+/**
+ * Reports the cluster state, the Raft status and the observations from the Raft worker to the main thread.
+ * Each change is reported once. If only times have changed, the main thread is not woken.
+ */
 import type { LogIndex } from "../base/ids.ts";
 import type { RaftStatus, StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
@@ -8,7 +11,10 @@ import type { ObservationBoard } from "./status/observation-board.ts";
 import { newTimes, type ObservationTimes, writeTimes } from "./status/observation-times.ts";
 import type { FromWorker } from "./worker-protocol.ts";
 
-/** The progress of followers changes all the time. It is reported this often, if nothing else changes. */
+/**
+ * The shortest interval between two reports in which only the followers' progress has changed, because that
+ * changes constantly.
+ */
 const FOLLOWERS_EVERY_MS = 500;
 
 export interface PublisherPorts {
@@ -33,7 +39,10 @@ export class StatusPublisher {
     this.#ports = ports;
   }
 
-  /** @returns the state if it has changed. */
+  /**
+   * Sends the changed parts of the cluster state to the main thread.
+   * @returns the state if it has changed, and otherwise null.
+   */
   postState(): ClusterState | null {
     const state = this.#ports.state();
     if (state === null || state === this.#state) return null;
@@ -73,7 +82,10 @@ export class StatusPublisher {
     this.#ports.post({ type: "raft", raft, appliedIndex: this.#ports.appliedIndex() });
   }
 
-  /** Whether followers are heard and have caught up. Raft does not report that by itself. */
+  /**
+   * Checks whether the followers' progress or activity has changed, and a report of it is due. Raft does not
+   * report such changes by itself.
+   */
   hasNewsOfFollowers(status: NodeStatus): boolean {
     if (status.followers.length === 0) return false;
     const isDue = this.#ports.nowMs() - this.#followersAtMs >= FOLLOWERS_EVERY_MS;

@@ -1,28 +1,40 @@
 /**
- * Decides when Raft's clock must advance, and by how many ticks. A sleeping member costs nothing, so it wakes as rarely as its role
- * allows. Time during which the process did not run does not count for the election timeout. Otherwise a paused follower could depose a
- * leader whose heartbeats wait in its sockets.
+ * Decides when Raft's logical clock must advance, and by how many ticks. A sleeping thread costs no CPU, so a
+ * member wakes as rarely as its role allows.
+ *
+ * Time during which the process did not run is not charged to the election timeout. Otherwise a follower that
+ * was paused could depose a leader whose heartbeats are waiting in the follower's sockets.
  */
 import { beatSlackMsOf, quorumMsOf } from "../cluster/failover/patience.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
-/** Small enough for every heartbeat interval. Larger ticks would also make election timeouts equal. */
+/**
+ * The length of a tick. It is short enough for every heartbeat interval. Longer ticks would also make the
+ * members' random election timeouts coincide more often.
+ */
 export const TICK_MS = 5;
-/** How often a member wakes while it has no leader, or has not heard it for two heartbeats. */
+/**
+ * The interval at which a member wakes while it has no leader, or two of the leader's heartbeats are overdue.
+ */
 const WATCHFUL_MS = 10;
 
-/** How many heartbeats a follower sleeps after the slack: fewer than the five of the shortest election timeout, so it is never late. */
+/**
+ * The number of heartbeat intervals that a follower sleeps in addition to `slackTicks`. The shortest election
+ * timeout is five intervals, so the follower never wakes too late for it.
+ */
 const FOLLOWER_SLEEP_HEARTBEATS = 4;
 
 export interface TickTiming {
   readonly heartbeatTicks: number;
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
+  /** For how long a leader may have no contact with a quorum before it steps down. */
   readonly quorumTicks: number;
+  /** By how much the heartbeat interval is longer while the Raft group is idle. */
   readonly slackTicks: number;
 }
 
-/** The cluster's timing in ticks. */
+/** Converts the cluster's timing settings to ticks. */
 export function ticksOf(timing: SpecTiming): TickTiming {
   const { heartbeatMs, electionMsMin, electionMsMax } = timing;
   return {
@@ -35,9 +47,9 @@ export function ticksOf(timing: SpecTiming): TickTiming {
 }
 
 /**
- * For how many ticks a follower sleeps after it has heard its leader.
+ * Returns the number of ticks for which a follower sleeps after a message from its leader.
  *
- * @param quietMs since then.
+ * @param quietMs the time since that message.
  * @returns null if two heartbeats are overdue.
  */
 export function followerTicks({ heartbeatTicks, slackTicks }: TickTiming, quietMs: number): number | null {
@@ -46,17 +58,23 @@ export function followerTicks({ heartbeatTicks, slackTicks }: TickTiming, quietM
 }
 
 export interface DueTicks {
-  /** The time while the process was awake, plus at most one tick for a late wake-up. These count for the election timeout. */
+  /**
+   * The ticks up to the planned wake-up, plus at most one tick if the wake-up was late. Only these ticks are
+   * charged to the election timeout.
+   */
   readonly ticks: number;
-  /** The rest of the delay. It counts only for a leader's authority. */
+  /**
+   * The rest of a late wake-up's delay, in ticks. It is charged only to the time for which a leader may lead
+   * without contact to a quorum.
+   */
   readonly lostTicks: number;
 }
 
 export class TickSchedule {
-  /** All time before this moment was counted. */
+  /** All time before this moment has been converted to ticks, or discarded. */
   #countedToMs: number;
   #wakeAtMs: number;
-  /** Delays of this thread that were not returned yet. */
+  /** The delay of late wake-ups that `takeDue` has not returned yet. */
   #lostMs = 0;
 
   constructor(nowMs: number) {
@@ -64,22 +82,26 @@ export class TickSchedule {
     this.#wakeAtMs = nowMs;
   }
 
-  /** A leader was heard: earlier silence does not count, nor does a pause of this process, which may lead before it next wakes. */
+  /**
+   * Discards the time before a message from the leader, including any pause of this process. This member may
+   * become the leader before it next wakes, and the pause must not be charged to its leadership.
+   */
   leaderHeard(nowMs: number): void {
     this.#loseLateness(nowMs);
     this.#lostMs = 0;
     this.#countedToMs = Math.max(this.#countedToMs, nowMs);
   }
 
-  /** Whether the planned wake-up is later than so many ticks after those that were counted. */
+  /** Checks whether the planned wake-up is more than `ticks` ticks after the last counted tick. */
   sleepsBeyond(ticks: number): boolean {
     return this.#wakeAtMs > this.#countedToMs + (ticks + 1) * TICK_MS;
   }
 
   /**
-   * For how long to sleep now, in milliseconds.
+   * Plans the next wake-up, and returns the time until then in milliseconds.
    *
-   * @param ticks from the last counted one until something is due. Null: an election may come at any time.
+   * @param ticks the number of ticks from the last counted tick until Raft has work, or null if an election
+   * may start at any time.
    */
   plan(nowMs: number, ticks: number | null): number {
     this.#loseLateness(nowMs);
@@ -88,24 +110,30 @@ export class TickSchedule {
     return this.#wakeAtMs - nowMs;
   }
 
-  /** The process did not run for a while: read the sockets before the next tick. */
+  /**
+   * Checks whether the wake-up is more than a tick late. The process then did not run for a while, and must
+   * read its sockets before the next tick.
+   */
   isLate(nowMs: number): boolean {
     return nowMs > this.#wakeAtMs + TICK_MS;
   }
 
-  /** By how much a wake-up at `nowMs` is later than planned. */
+  /** Returns how much later than planned a wake-up at `nowMs` is. */
   lateMs(nowMs: number): number {
     return Math.max(0, nowMs - this.#wakeAtMs);
   }
 
-  /** The time that has passed during a sleep. A delay is left to the wake-up, which reads the sockets first. */
+  /**
+   * Counts and returns the ticks that have elapsed in the current sleep. Time beyond the planned wake-up is
+   * not included, because the wake-up must read the sockets first.
+   */
   takePassed(nowMs: number): number {
     const ticks = Math.max(0, Math.floor((Math.min(nowMs, this.#wakeAtMs) - this.#countedToMs) / TICK_MS));
     this.#countedToMs += ticks * TICK_MS;
     return ticks;
   }
 
-  /** The time since the last call. */
+  /** Counts and returns the ticks that have elapsed since the last counted tick. */
   takeDue(nowMs: number): DueTicks {
     this.#loseLateness(nowMs);
     const ticks = Math.max(0, Math.floor((nowMs - this.#countedToMs) / TICK_MS));
@@ -115,7 +143,10 @@ export class TickSchedule {
     return { ticks, lostTicks };
   }
 
-  /** Each delay is counted once, whoever notices it first: a message may change the plan before the next tick. */
+  /**
+   * Moves the delay of an overdue wake-up to `#lostMs`, exactly once. Every caller that changes the plan does
+   * this first, because a message may change the plan before the next tick.
+   */
   #loseLateness(nowMs: number): void {
     if (!this.isLate(nowMs)) return;
     const lostMs = nowMs - (this.#wakeAtMs + TICK_MS);

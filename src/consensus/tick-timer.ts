@@ -1,14 +1,20 @@
-/** Wakes the worker when Raft's clock must advance, and measures the delay. */
+/** Wakes the Raft worker when Raft's logical clock must advance, and measures how late the wake-ups are. */
 import { EventLoopDelay } from "./status/event-loop-delay.ts";
 import { type DueTicks, TickSchedule } from "./tick-schedule.ts";
 
 export interface WakerPorts {
   nowMs(): number;
-  /** As `TickSchedule.plan` takes them. */
+  /** Returns the number of ticks until Raft has work, or null if an election may start at any time. */
   sleepTicks(): number | null;
-  /** A leader that wakes later than this again and again is about to lose its followers. */
+  /**
+   * Returns the delay above which a wake-up is considered late. A leader that is late repeatedly is about to
+   * lose its followers.
+   */
   lateLimitMs(): number;
-  /** Time has passed. If this thread was late, waiting messages were read before. */
+  /**
+   * Called with the ticks that have elapsed. If the thread woke late, it has read the waiting messages before
+   * this call.
+   */
   onWake(due: DueTicks): void;
 }
 
@@ -24,33 +30,43 @@ export class TickTimer {
     this.#schedule = new TickSchedule(ports.nowMs());
   }
 
-  /** A leader was heard: earlier silence does not count. */
+  /**
+   * Discards the time before a message from the leader, so that it is not charged to the election timeout.
+   */
   leaderHeard(nowMs: number): void {
     this.#schedule.leaderHeard(nowMs);
   }
 
-  /** The ticks of the present sleep so far. They belong before the event that interrupts it. */
+  /**
+   * Returns the ticks that have elapsed in the current sleep. Raft must get them before the event that
+   * interrupts the sleep.
+   */
   takePassed(): number {
     return this.#schedule.takePassed(this.#ports.nowMs());
   }
 
-  /** Plans anew if something is due before the next wake-up. It is never put off, so that events cannot keep it from coming. */
+  /**
+   * Moves the next wake-up forward if Raft has work before it. The wake-up is never postponed, so that a
+   * stream of events cannot prevent it.
+   */
   hurry(): void {
     if (this.#timer !== null && this.#schedule.sleepsBeyond(this.#ports.sleepTicks() ?? 0)) this.sleep();
   }
 
-  /** Plans the next wake-up in place of the present one. */
+  /** Schedules the next wake-up, replacing the one that is scheduled. */
   sleep(): void {
     if (this.#isStopped) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
     const { nowMs, sleepTicks, lateLimitMs } = this.#ports;
-    // A timer counts whole milliseconds, and one that is early would need another for the last tick.
+    // The delay is rounded up, because a timer counts whole milliseconds, and a timer that fired early would
+    // need a second wake-up for the last tick.
     const sleepMs = Math.ceil(this.#schedule.plan(nowMs(), sleepTicks())) + 1;
     this.#timer = setTimeout(() => {
       this.#timer = null;
       const wokenMs = nowMs();
       this.lateness.add(this.#schedule.lateMs(wokenMs), wokenMs, lateLimitMs());
-      // After a pause the sockets may contain heartbeats. Two turns later they have been read.
+      // After a pause of the process, heartbeats may be waiting in the sockets. Two iterations of the event
+      // loop later they have been read.
       if (this.#schedule.isLate(wokenMs)) setImmediate(() => setImmediate(() => this.#wake()));
       else this.#wake();
     }, sleepMs);

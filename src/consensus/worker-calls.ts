@@ -1,4 +1,7 @@
-/** Calls between workers, without their main threads: the names, and the validation of incoming data. */
+/**
+ * The calls between the members' Raft workers, which do not involve the main threads: their method names, and
+ * the validation of their payloads.
+ */
 import type { LogIndex } from "../base/ids.ts";
 import type { Command } from "../cluster/command.ts";
 import type { ClientSession, EntryData } from "../cluster/command-codec.ts";
@@ -6,10 +9,13 @@ import type { Acceptance } from "./proposals/proposals.ts";
 
 export const PROPOSE_METHOD = "consensus.propose";
 export const READ_INDEX_METHOD = "consensus.read-index";
-/** The leader reports that a majority has another state: `{ index, hash }`. */
+/**
+ * The call by which the leader notifies a member that its cluster state differs from the majority's. Its
+ * payload is `{ index, hash }`.
+ */
 export const DIVERGED_METHOD = "consensus.diverged";
 
-/** Longer names of sessions are invalid. */
+/** The largest length of a session's client id. */
 const CLIENT_LENGTH_MAX = 64;
 
 export function formatProposal(data: EntryData): unknown {
@@ -17,7 +23,7 @@ export function formatProposal(data: EntryData): unknown {
   return data.session === null ? { command: data.command } : { command: data.command, session: data.session };
 }
 
-/** Null if it is invalid. */
+/** Parses the payload of `PROPOSE_METHOD`. Returns null if it is invalid. */
 export function parseProposal(value: unknown): EntryData | null {
   const { command, session, openSession } = asRecord(value);
   if (isClient(openSession)) return { kind: "open-session", client: openSession };

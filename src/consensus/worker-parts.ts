@@ -1,4 +1,7 @@
-/** What the worker's parts share: Raft, the store, the network, the clock. */
+/**
+ * Creates the Raft worker's components, and connects them to what they share: the Raft engine, the store, the
+ * transport and the clock.
+ */
 
 import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
@@ -37,23 +40,26 @@ export interface WorkerCore {
   readonly lateness: EventLoopDelay;
   readonly log: Log;
   nowMs(): number;
-  /** It is replaced when the cluster's timing changes. */
+  /**
+   * Returns the current `RaftNode`. The result must not be cached, because the `RaftNode` is replaced when
+   * the cluster's timing changes.
+   */
   node(): RaftNode;
-  /** As last reported. */
+  /** Returns the status that Raft has last reported. */
   raft(): NodeStatus;
   heartbeatMs(): number;
-  /** Raft's new work will be done soon. */
+  /** Schedules an iteration of the worker, which does Raft's pending work. */
   planTurn(): void;
-  /** Raft's new work is done now. */
+  /** Runs an iteration of the worker immediately. */
   turn(): void;
-  /** Runs a step, unless the worker has ended. An exception ends the worker. */
+  /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
   guard(step: () => void): void;
-  /** The same, for callers that need the result. */
+  /** Runs a step and returns its result. An exception in the step stops the worker, and the call throws. */
   orFail<Result>(step: () => Result): Result;
   endDiverged(index: LogIndex): void;
 }
 
-/** The time limit of that report to a member with another state. */
+/** The time limit for notifying a member that its cluster state differs from the majority's. */
 const ACCUSE_MS = 2000;
 
 export function makeExchange(core: WorkerCore): StatusExchange {
@@ -177,7 +183,7 @@ function hostOf({ guarded, lateness, nowMs, store }: WorkerCore): HostReport {
   };
 }
 
-/** Null: this member leads. `undefined`: no leader is known. */
+/** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
 function leaderOf(core: WorkerCore): MemberId | null | undefined {
   const { role, leaderId } = core.raft();
   return role === "leader" ? null : (leaderId ?? undefined);

@@ -1,6 +1,7 @@
 /**
- * Messages between the main thread and the Raft worker. Times are monotonic milliseconds of the worker. Each thread of Bun counts from
- * its own start, so the client measures the difference once and converts.
+ * The messages between the main thread and the Raft worker. Times are in milliseconds of the worker's
+ * monotonic clock. In Bun each thread's clock starts with that thread, so the main thread measures the offset
+ * once and converts all times.
  */
 
 import type { LogIndex, MemberId } from "../base/ids.ts";
@@ -25,15 +26,15 @@ import type { ObservationTimes } from "./status/observation-times.ts";
 export interface WorkerStart {
   readonly databasePath: string;
   readonly credentials: PeerProof;
-  /** host:port. */
+  /** The host:port on which connections from other members are accepted. */
   readonly listen: string;
-  /** Different on each member and at each start. */
+  /** The seed of Raft's random election timeouts. It must differ between members and between starts. */
   readonly seed: number;
-  /** Limits that differ from the defaults, for tests. */
+  /** Overrides limits of the Raft engine, for tests. */
   readonly limits?: Partial<EngineLimits>;
 }
 
-/** The number of a question, for its answer. */
+/** The number that matches an answer to its request. */
 export type RequestId = number;
 
 export type ToWorker =
@@ -46,7 +47,9 @@ export type ToWorker =
       readonly command: Command;
       readonly deadlineMs: number;
     }
-  /** A status that says the same as the last one is only its sequence number. */
+  /**
+   * Publishes this member's status. If the content is unchanged, `status` is only the new sequence number.
+   */
   | { readonly type: "publish"; readonly status: MemberStatus | number; readonly atMs: number }
   | {
       readonly type: "call";
@@ -71,16 +74,16 @@ export type ToWorker =
   | { readonly type: "renew"; readonly credentials: PeerProof }
   | { readonly type: "close" };
 
-/** The result of a question. */
+/** The result of a call between members. */
 export type Answer =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly message: string };
 
 export type FromWorker =
   | { readonly type: "clock"; readonly requestId: RequestId; readonly nowMs: number }
-  /** The worker could not start, and nothing runs. */
+  /** The worker could not start, and nothing of it is running. */
   | { readonly type: "failed"; readonly message: string }
-  /** The peer port is open. */
+  /** The worker has opened the port for other members. */
   | { readonly type: "listening"; readonly port: number; readonly lastEventId: number }
   /** The changed parts of the cluster state. */
   | { readonly type: "state"; readonly parts: StateParts; readonly appliedIndex: LogIndex }
@@ -89,7 +92,10 @@ export type FromWorker =
       readonly type: "observations";
       readonly observations: readonly Observation[];
       readonly times: ObservationTimes;
-      /** False: only positions and times have moved. */
+      /**
+       * True for a significant change. False if only the members' progress has changed, such as LSNs and
+       * times.
+       */
       readonly isNews: boolean;
     }
   | { readonly type: "proposed"; readonly requestId: RequestId; readonly result: ProposeResult }
@@ -111,11 +117,14 @@ export type FromWorker =
       readonly event: string;
       readonly fields: LogFields;
     }
-  /** The members of former clusters that run have changed. */
+  /** The list of running members of former clusters, from which this cluster was recovered, has changed. */
   | { readonly type: "formers"; readonly formers: readonly HeardFormer[] }
-  /** This member was removed from its cluster, is replaced, or does not run on its own disk. It must end, and not start again. */
+  /**
+   * This member was removed, a recovery has replaced its cluster, or its host is a copy or was restored from
+   * a snapshot. The member must exit, and must not be restarted.
+   */
   | { readonly type: "removed"; readonly message: string }
-  /** The member must end now, with this exit code. */
+  /** The member must exit immediately with this exit code. */
   | { readonly type: "fatal"; readonly exitCode: number; readonly message: string }
   | { readonly type: "closed" };
 
@@ -123,13 +132,19 @@ export type BackupResult =
   | { readonly ok: true; readonly backup: StateBackup }
   | { readonly ok: false; readonly message: string };
 
-/** The disk failed during a durable write (sysexits: EX_IOERR). */
+/** The exit code after the disk has failed during a durable write (sysexits: EX_IOERR). */
 export const EXIT_DISK_FAILED = 74;
-/** The disk is full for the second time (sysexits: EX_CANTCREAT). Start the member again once there is space. */
+/**
+ * The exit code when the disk is full and the store's reserved space is used up too (sysexits: EX_CANTCREAT).
+ * The member can be started again once there is free space.
+ */
 export const EXIT_DISK_FULL = 73;
-/** This member's state differs from the majority's (sysexits: EX_DATAERR). */
+/** The exit code when this member's cluster state differs from the majority's (sysexits: EX_DATAERR). */
 export const EXIT_DIVERGED = 65;
-/** This member was removed from its cluster, or runs on a copy or an old state of its disk (sysexits: EX_NOPERM). A restart does not help. */
+/**
+ * The exit code when this member was removed from its cluster, or runs on a copied or restored disk
+ * (sysexits: EX_NOPERM). A restart does not help.
+ */
 export const EXIT_REMOVED = 77;
-/** A bug in guacamole's consensus (sysexits: EX_SOFTWARE). */
+/** The exit code for a bug in guacamole's consensus code (sysexits: EX_SOFTWARE). */
 export const EXIT_CONSENSUS_BROKEN = 70;

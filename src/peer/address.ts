@@ -5,7 +5,10 @@ export interface Address {
   readonly port: number;
 }
 
-/** Reads `host:port`. An IPv6 address needs brackets, as in `[::1]:8009`. Port 0 means any port, and is valid only to listen on. */
+/**
+ * Parses `host:port`. An IPv6 address needs brackets, as in `[::1]:8009`. Port 0 means any free port, and is
+ * valid only for listening.
+ */
 export function parseAddress(text: string): Result<Address, string> {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];

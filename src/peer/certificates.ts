@@ -1,6 +1,6 @@
 /**
- * The cluster's certificate authority (CA) and its certificates: one per member, for the connections between members, the API, and
- * replication.
+ * Creates the cluster's certificate authority (CA) and the certificates that it signs. Each member has one
+ * certificate, which it uses for the connections between members, for the API and for replication.
  */
 import { messageOf } from "../base/message-of.ts";
 import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
@@ -31,7 +31,7 @@ import { commonNameOf } from "../cluster/identity/common-name.ts";
 
 cryptoProvider.set(crypto);
 
-/** For all keys that are created here, and for the CA's signatures. */
+/** The algorithm of all keys that guacamole creates in this file, and of the CA's signatures. */
 export const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
@@ -40,7 +40,7 @@ const AUTHORITY_NAME = "guacamole-authority";
 /** A certificate and its private key. */
 export interface KeyedCertificate {
   readonly certificatePem: string;
-  /** PKCS #8. */
+  /** The private key in PKCS #8 format. */
   readonly privateKeyPem: string;
 }
 
@@ -50,17 +50,20 @@ export interface MemberSubject {
   readonly name: string;
   /** The host names and addresses of the member. */
   readonly hosts: readonly string[];
-  /** The member's cluster. Absent: the one that the CA was made for. A recovered group has another id. */
+  /**
+   * The member's cluster. If absent, it is the cluster for which the CA was created. A recovered cluster
+   * keeps the CA but has a new id.
+   */
   readonly clusterId?: ClusterId;
 }
 
 /**
  * Creates a CA for a cluster, valid for ten years.
  *
- * A CA that replaces another is valid whenever the old one was, whatever this host's clock says. It has a name of its own, because
- * software looks up a CA by name.
+ * A CA that replaces another is valid for at least the old CA's validity period, whatever this host's clock
+ * shows. The new CA gets a different name, because TLS software finds a CA by its name.
  *
- * @param formerPem the certificate of the CA that it replaces; null: it is the cluster's first.
+ * @param formerPem the certificate of the CA that is replaced, or null for the cluster's first CA.
  */
 export async function createAuthority(
   clusterId: ClusterId,
@@ -90,7 +93,7 @@ export async function createAuthority(
   return keyed(certificate, keys.privateKey);
 }
 
-/** Creates a key and a certificate request for it. The key never leaves the member. */
+/** Creates a private key and a certificate request for it. The private key never leaves the member. */
 export async function createKeyAndRequest(
   commonName: string,
 ): Promise<{ readonly privateKeyPem: string; readonly csrPem: string }> {
@@ -99,7 +102,7 @@ export async function createKeyAndRequest(
 }
 
 /**
- * A certificate request for an existing key.
+ * Creates a certificate request for an existing private key.
  *
  * @throws if the key is invalid.
  */
@@ -119,10 +122,10 @@ async function requestBy(keys: CryptoKeyPair, commonName: string): Promise<strin
 }
 
 /**
- * Signs a member's certificate, valid for one year, for clients and servers. The subject comes only from `subject`. Of the request only
- * the public key is used, whose owner has signed it.
+ * Signs a member's certificate, which is valid for one year, for both client and server authentication. The
+ * certificate's subject comes only from `subject`. The request supplies only the public key.
  *
- * Fails if the request cannot be read, or is not signed by its own key.
+ * Returns an error if the request cannot be read, or is not signed with the key that it contains.
  */
 export async function signMember(
   authority: CertificateAuthority,
@@ -134,7 +137,7 @@ export async function signMember(
   return publicKey.ok ? ok(await certify(authority, publicKey.value, subject, wallMs + YEAR_MS)) : publicKey;
 }
 
-/** The public key of a certificate request, after checking that the sender has the private key. */
+/** Returns the public key of a certificate request, after checking that the sender has the private key. */
 export async function keyOfRequest(csrPem: string): Promise<Result<PublicKey, string>> {
   try {
     const request = new Pkcs10CertificateRequest(csrPem);
@@ -146,11 +149,13 @@ export async function keyOfRequest(csrPem: string): Promise<Result<PublicKey, st
 }
 
 /**
- * Signs a new certificate for a member's existing key. The key stays, so certificate and key always fit while one of the files is
- * replaced. It is valid for one year, but not longer than the CA, and at every moment when the old certificate was valid. So a wrong
- * clock does no harm.
+ * Signs a new certificate for a member's existing key. Because the key does not change, the certificate file
+ * and the key file match at every moment of the replacement.
  *
- * @throws if one of the keys cannot be read.
+ * The new certificate is valid for one year, but not longer than the CA. It also covers the old certificate's
+ * validity period, so a wrong clock does no harm.
+ *
+ * @throws if the member's key or the CA's key cannot be read.
  */
 export async function renewMember(
   authority: CertificateAuthority,
@@ -163,7 +168,10 @@ export async function renewMember(
   return certify(authority, new PublicKey(new Uint8Array(der)), subject, untilMs);
 }
 
-/** Valid from when the CA is: this host's clock may be ahead of the others'. */
+/**
+ * Signs a member's certificate. Its validity starts with the CA's, because this host's clock may be ahead of
+ * the other hosts' clocks.
+ */
 async function certify(
   authority: CertificateAuthority,
   publicKey: PublicKey,
@@ -191,12 +199,15 @@ async function certify(
   return pem(certificate);
 }
 
-/** All names in a member's certificate. */
+/** Returns the subject alternative names of a member's certificate. */
 export function namesOf({ hosts, name }: MemberSubject): readonly string[] {
   return [...new Set([...hosts, name, "localhost", "127.0.0.1"])];
 }
 
-/** A certificate for the API of a member without a cluster. Clients check its fingerprint. */
+/**
+ * Creates a self-signed certificate for the API of a member that has no cluster yet. Clients check its
+ * fingerprint.
+ */
 export async function selfSigned(
   name: string,
   hosts: readonly string[],
@@ -221,7 +232,7 @@ export async function selfSigned(
 }
 
 /**
- * SHA-256 of the certificate's DER form, hexadecimal, as in a join token.
+ * Returns the SHA-256 of the certificate's DER form in hexadecimal, as a join token contains it.
  *
  * @throws if `certificatePem` is not a certificate.
  */
@@ -230,7 +241,7 @@ export function fingerprint(certificatePem: string): string {
 }
 
 /**
- * The contents of a certificate. Times in milliseconds since 1970.
+ * Returns a certificate's validity period, in milliseconds since 1970, and its subject alternative names.
  *
  * @throws if `certificatePem` is not a certificate.
  */
@@ -248,12 +259,12 @@ export function readCertificate(certificatePem: string): {
   };
 }
 
-/** Whether the key of `authorityPem` signed the certificate. Expiry is not checked. */
+/** Checks whether the key of `authorityPem` signed the certificate. Expiry is not checked. */
 export function isSignedBy(certificatePem: string, authorityPem: string): boolean {
   return new NodeCertificate(certificatePem).verify(new NodeCertificate(authorityPem).publicKey);
 }
 
-/** Splits a text into its certificates, in order. */
+/** Splits a PEM text into its certificates, in their order. */
 export function certificatesIn(pems: string): readonly string[] {
   const found = pems.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return found.map((certificate) => `${certificate}\n`);
@@ -282,7 +293,10 @@ function organizationOf(certificatePem: string): string {
   return new X509Certificate(certificatePem).subjectName.getField("O")[0] ?? "";
 }
 
-/** 127 random bits: a positive number in DER, and unique. */
+/**
+ * Returns a unique serial number in hexadecimal. It has 127 bits, of which 126 are random, so that it is a
+ * positive number in DER.
+ */
 export function serialNumber(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
@@ -293,7 +307,7 @@ async function keyed(certificate: X509Certificate, privateKey: CryptoKey): Promi
   return { certificatePem: pem(certificate), privateKeyPem: await privateKeyPem(privateKey) };
 }
 
-/** With a line break at its end. */
+/** Formats a certificate as PEM, with a line break at the end. */
 export function pem(certificate: X509Certificate): string {
   return `${certificate.toString("pem")}\n`;
 }
@@ -304,7 +318,7 @@ async function privateKeyPem(key: CryptoKey): Promise<string> {
   return `-----BEGIN PRIVATE KEY-----\n${lines.join("\n")}\n-----END PRIVATE KEY-----\n`;
 }
 
-/** @throws if it is not a key of `ALGORITHM`. */
+/** @throws if `keyPem` is not a private key of `ALGORITHM`. */
 export async function importPrivateKey(keyPem: string): Promise<CryptoKey> {
   const der = Buffer.from(keyPem.replace(/-----[A-Z ]+-----|\s/g, ""), "base64");
   return crypto.subtle.importKey("pkcs8", der, ALGORITHM, false, ["sign"]);

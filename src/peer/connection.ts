@@ -1,6 +1,7 @@
 /**
- * An authenticated connection to a member: frames in both directions, calls with their answers, and a limited queue for a slow peer.
- * The certificate was checked before this object was created.
+ * An authenticated connection to another member. It carries frames in both directions and calls with their
+ * answers, and has a bounded queue for a slow peer. The peer's certificate is verified before a `Connection`
+ * is created.
  */
 
 import type { MemberId } from "../base/ids.ts";
@@ -16,13 +17,13 @@ import type { SecureSocket } from "./secure-socket.ts";
 import type { Ages } from "./status-codec.ts";
 
 export interface ConnectionLimits {
-  /** The largest queue for a slow peer. */
+  /** The largest number of bytes that may be queued for a slow peer. */
   readonly queueBytesMax: number;
-  /** The largest number of waiting heartbeats and similar frames. */
+  /** The largest number of queued heartbeats and other urgent frames. */
   readonly urgentFramesMax: number;
-  /** Calls of this side without an answer. */
+  /** The largest number of outgoing calls that may wait for an answer. */
   readonly callsMax: number;
-  /** Calls of the other side that are being answered. */
+  /** The largest number of incoming calls that may be handled at the same time. */
   readonly incomingCallsMax: number;
 }
 
@@ -34,13 +35,20 @@ export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
 };
 
 export const LOOK_EVERY_MS = 1000;
-/** A ping is sent after this many looks without any data. */
+/** A ping is sent after this number of checks in which nothing has arrived. */
 const LOOKS_BEFORE_PING = 2;
-/** Each ping wakes two hosts. At rest the heartbeats show who lives, and a connection that is needed and gives no answer is pinged at once. */
+/**
+ * The number of silent checks before a ping while the Raft group is idle. It is higher because each ping
+ * wakes two hosts. The heartbeats still show which members are running, and a connection that is in use and
+ * does not answer is pinged immediately.
+ */
 const LOOKS_BEFORE_PING_AT_REST = 10;
 const LOOKS_BEFORE_CLOSE_MIN = 5;
 
-/** After how many looks without any data a connection is closed. An idle one has been quiet for some when an outage begins. */
+/**
+ * Returns the number of silent checks after which a connection is closed. It exceeds the heartbeat timeout,
+ * because an unused connection has already been silent for some checks when an outage starts.
+ */
 export function looksBeforeClose(patienceMs: number): number {
   return Math.max(LOOKS_BEFORE_CLOSE_MIN, LOOKS_BEFORE_PING + Math.ceil(patienceMs / LOOK_EVERY_MS) + 1);
 }
@@ -50,15 +58,27 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 
 export interface ConnectionEvents {
-  /** The other side has sent its hello, and everything can be sent. Called once, before any frame. */
+  /**
+   * Called once, before any frame, when the peer's hello has been accepted. From then on the connection can
+   * be used.
+   */
   onOpen(connection: Connection, hello: Hello): void;
-  /** Called for every frame except the connection's own (hello, ping, pong, calls and their answers). It may throw `MalformedError`. */
+  /**
+   * Called for every frame that the connection does not handle itself, as it does hello, ping, pong, calls
+   * and answers. The callback may throw `MalformedError`.
+   */
   onFrame(connection: Connection, frame: Frame): void;
-  /** Returns the answer. If it rejects, the caller gets the message. Bytes are sent unchanged. */
+  /**
+   * Handles a call of the peer and returns the answer. If the promise rejects, the caller gets the error's
+   * message. A `Uint8Array` is sent as raw bytes, not as JSON.
+   */
   onCall(connection: Connection, method: string, payload: unknown): Promise<unknown>;
-  /** Any data has arrived. */
+  /** Called whenever any data has arrived. */
   onHeard(connection: Connection): void;
-  /** Called once. `reason` is null if this side closed the connection. */
+  /**
+   * Called once, when the connection has closed. `reason` is null if this side closed it although nothing was
+   * wrong.
+   */
   onClose(connection: Connection, reason: string | null): void;
 }
 
@@ -75,11 +95,12 @@ export class Connection {
   #theirs: Hello | null = null;
   #isOpen = false;
   #isClosed = false;
+  /** True while the socket has unsent bytes. New frames go to the outbox until the socket has drained. */
   #isBlocked = false;
   #looksInSilence = 0;
   #isAwaited = false;
 
-  /** Takes over the socket and sends a hello. */
+  /** Starts to handle the socket's events, and sends this member's hello. */
   constructor(
     socket: SecureSocket,
     peerId: MemberId,
@@ -102,7 +123,7 @@ export class Connection {
     this.#send("hello", jsonBytes(own), { kind: "once" });
   }
 
-  /** What the other side said first; null before. */
+  /** The peer's hello. Null until it has arrived. */
   get hello(): Hello | null {
     return this.#theirs;
   }
@@ -111,29 +132,33 @@ export class Connection {
     return this.#isOpen && !this.#isClosed;
   }
 
-  /** Nothing has arrived since the last ping. */
+  /** True if a ping was sent and no frame has arrived since. */
   get isAwaited(): boolean {
     return this.#isAwaited;
   }
 
-  /** Best effort: the message is dropped if the connection is gone, or if it is too slow and the message will be repeated. */
+  /**
+   * Sends a Raft message, best effort. The message is dropped if the connection is closed, or if the peer is
+   * too slow and Raft will send the message again.
+   */
   sendRaft(payload: Uint8Array, isUrgent: boolean, ages: Ages | null = null): void {
-    // In one write, so that the other side wakes once. Ages that wait would be wrong when they arrive.
+    // Both frames go in one write, so that the peer wakes only once. Status ages are never queued, because
+    // they would be wrong when they arrived.
     if (ages !== null && !this.#isBlocked && !this.#isClosed) {
       const frames = [encodeFrame("raft", payload), encodeFrame("ages", jsonBytes(ages))];
       this.#isBlocked = !this.#socket.write(Buffer.concat(frames));
     } else this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
   }
 
-  /** Best effort. A newer value replaces a waiting one. */
+  /** Sends a status or a digest, best effort. A newer value replaces a queued value of the same kind. */
   sendLatest(kind: "status" | "digest", value: unknown): void {
     this.#send(kind, jsonBytes(value), { kind: "latest", topic: kind });
   }
 
   /**
-   * Calls the other side.
+   * Calls a method of the peer.
    *
-   * @throws {PeerError} (as a rejection) `overloaded`, `lost`, `deadline` or `refused`.
+   * @throws {PeerError} (as a rejection) `unreachable`, `overloaded`, `lost`, `deadline` or `refused`.
    */
   call(method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
     if (this.#isClosed) {
@@ -144,7 +169,10 @@ export class Connection {
     );
   }
 
-  /** Call it about once a second. It sends a ping to a silent peer, and closes the connection if there is no answer. */
+  /**
+   * Pings a silent peer, and closes the connection if the peer does not answer. Must be called about once a
+   * second.
+   */
   look(patienceMs: number, isAtRest = false): void {
     this.#looksInSilence += 1;
     if (this.#looksInSilence >= looksBeforeClose(patienceMs) && this.#isAwaited)
@@ -155,15 +183,14 @@ export class Connection {
       this.ping();
   }
 
-  /** Sends a ping now. */
   ping(): void {
-    // However long it was idle, it gets the same time to answer.
+    // The peer always gets the same time to answer, however long the connection was unused before the ping.
     if (!this.#isAwaited) this.#looksInSilence = Math.min(this.#looksInSilence, LOOKS_BEFORE_PING);
     this.#isAwaited = true;
     this.#send("ping", new Uint8Array(), { kind: "urgent" });
   }
 
-  /** @param reason null if nothing is wrong. */
+  /** @param reason what is wrong with the connection, or null if nothing is. */
   close(reason: string | null): void {
     this.#finish(reason);
   }
@@ -324,7 +351,10 @@ export class Connection {
   }
 }
 
-/** @throws {MalformedError} if it is not JSON, or too deep. */
+/**
+ * Parses a frame's payload as JSON.
+ * @throws {MalformedError} if the payload is not JSON, or is nested too deeply.
+ */
 export function parsePayload(payload: Uint8Array): unknown {
   try {
     return parseJson(DECODER.decode(payload));

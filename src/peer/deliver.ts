@@ -1,4 +1,4 @@
-/** Turns a frame of another member into its event. */
+/** Decodes a frame from another member, and calls the matching callback of the transport. */
 import type { MemberId } from "../base/ids.ts";
 import { parsePayload } from "./connection.ts";
 import type { Frame } from "./frame.ts";
@@ -7,7 +7,7 @@ import { decodeMessage } from "./message-codec.ts";
 import { parseAgedStatus, parseAges, parseDigest } from "./status-codec.ts";
 import type { TransportEvents } from "./transport-options.ts";
 
-/** @throws {MalformedError} if the frame is not what its kind says. */
+/** @throws {MalformedError} if the payload does not match the frame's kind, or the kind has no callback. */
 export function deliver(
   { kind, payload }: Frame,
   from: MemberId,

@@ -1,4 +1,7 @@
-/** Opens a connection to a member: TLS, the check of its certificate, and its hello. */
+/**
+ * Opens a connection to a member: completes the TLS handshake, checks the member's certificate, and waits for
+ * its hello.
+ */
 
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
@@ -11,27 +14,39 @@ import { type Stranger, strangerAt } from "./stranger.ts";
 
 export interface DialOptions {
   readonly id: MemberId;
-  /** host:port. */
+  /** The member's address, as host:port. */
   readonly address: string;
   readonly credentials: Credentials;
   readonly clusterId: ClusterId;
-  /** Asked when the connection is secure, so that it tells of the present log. Null: the connection is not needed any more, and fails. */
+  /**
+   * Returns this member's hello. It is called only after the TLS handshake, so that the hello has the current
+   * end of the Raft log. If it returns null, the connection is not needed any more, and the attempt fails.
+   */
   readonly hello: () => Hello | null;
   readonly deadlineMs: number;
   readonly limits: ConnectionLimits;
-  /** Takes over the socket if a member of another cluster answers. The attempt fails all the same. */
+  /** Receives the socket if a member of another cluster answers. The attempt fails nevertheless. */
   readonly onStranger: (socket: SecureSocket, stranger: Stranger) => void;
   readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> & {
-    /** Called once. Later `onClosed` reports the end. */
+    /** Called once, when the connection is open. `onClosed` is called when it closes. */
     onOpen(connection: Connection): void;
-    /** Once, instead of `onOpen`. `other` is the member of this cluster that answers there instead. */
+    /**
+     * Called once, instead of `onOpen`. If a different member of this cluster answered at the address,
+     * `other` is its id.
+     */
     onFailed(reason: string, other: MemberId | null): void;
-    /** Called once, after `onOpen`. `reason` is null if this side closed the connection. */
+    /**
+     * Called once, after `onOpen`. `reason` is null if this side closed the connection although nothing was
+     * wrong.
+     */
     onClosed(connection: Connection, reason: string | null): void;
   };
 }
 
-/** The member that the verified certificate names. */
+/**
+ * Returns the id of the member that the socket's verified certificate names, or an error if it names no
+ * member of this cluster.
+ */
 export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<MemberId, string> {
   const { subject } = socket.certificate;
   if (subject === undefined) return err("it presents no certificate");
@@ -40,8 +55,8 @@ export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<Member
 }
 
 /**
- * @returns a function that gives up the attempt. After it no callback is called. It has no effect once the connection is open or has
- *   failed.
+ * @returns a function that cancels the attempt, after which no callback is called. The function has no effect
+ * once the connection is open or has failed.
  */
 export function dialMember(options: DialOptions): () => void {
   const { id, address: text, credentials, clusterId, deadlineMs, limits, events } = options;
@@ -95,7 +110,7 @@ export function dialMember(options: DialOptions): () => void {
   };
   const address = parseAddress(text);
   if (address.ok) abandon = dialSecurely(address.value, credentials, { onSecure, onFailed: end });
-  // No callback is called before this function returns, whatever is wrong.
+  // The failure is deferred, because no callback may be called before this function returns.
   else setImmediate(() => end(address.error));
   return () => end(null);
 }

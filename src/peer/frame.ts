@@ -1,15 +1,20 @@
 /**
- * Frames of the connections between members: a length of four bytes (big-endian, counting the rest), a kind of one byte, and the
- * payload. The length is limited, so a peer cannot make this member store more than one frame.
+ * The frames of the connections between members. A frame consists of its length (four bytes, big-endian, not
+ * counting these four), its kind (one byte), and the payload. The length is limited, so a peer cannot make
+ * this member buffer more than one frame.
  */
 import { MalformedError } from "./malformed.ts";
 
-/** A larger frame closes the connection. An append message has at most 256 KiB of entries, or one larger entry. */
+/**
+ * A larger frame closes the connection. Raft's append message fits, because it has at most 256 KiB of
+ * entries, or a single larger entry.
+ */
 export const FRAME_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Append only: the position in the list is the byte on the wire. The first frame in both directions is a `hello`. A `call` is answered
- * with `reply`, `failure` or (only on a bulk connection) `bytes` with the same id.
+ * New kinds must be added at the end, because a kind's position in this list is its byte on the wire. The
+ * first frame in each direction is a `hello`. A `call` is answered by a frame with the same id: `reply`,
+ * `failure`, or (only on a bulk connection) `bytes`.
  */
 export const FRAME_KINDS = [
   "hello",
@@ -33,7 +38,7 @@ export interface Frame {
 
 const LENGTH_BYTES = 4;
 
-/** Encodes a frame. */
+/** @throws {MalformedError} if the frame would be larger than `FRAME_BYTES_MAX`. */
 export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   const length = payload.byteLength + 1;
   if (length > FRAME_BYTES_MAX) {
@@ -75,7 +80,8 @@ export class FrameReader {
     const kind = FRAME_KINDS[all[LENGTH_BYTES] ?? -1];
     if (kind === undefined) throw new MalformedError(`a frame of unknown kind ${all[LENGTH_BYTES]}`);
     const end = LENGTH_BYTES + length;
-    // A copy: the payload may be kept for long (in a log entry), and must not keep the whole chunk in memory.
+    // The payload is copied, because it may be retained for a long time in a log entry, and must not hold the
+    // entire chunk in memory.
     const payload = all.slice(LENGTH_BYTES + 1, end);
     this.#chunks = end === all.byteLength ? [] : [all.subarray(end)];
     this.#bytes = all.byteLength - end;
@@ -88,7 +94,10 @@ export class FrameReader {
     return new DataView(head.buffer, head.byteOffset, LENGTH_BYTES).getUint32(0);
   }
 
-  /** Joined once per frame, not per chunk, so that a large frame in small chunks is copied once. */
+  /**
+   * Concatenates the buffered chunks. This happens once per frame, not per chunk, so that a large frame that
+   * arrives in small chunks is copied only once.
+   */
   #join(): Uint8Array {
     const [only] = this.#chunks;
     if (this.#chunks.length === 1 && only !== undefined) return only;

@@ -1,26 +1,38 @@
-/** The first frame in both directions: the sender, its cluster, and the purpose of the connection. */
+/**
+ * The hello is the first frame in each direction of a connection between members. It names the sender, its
+ * cluster, and the purpose of the connection.
+ */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 
-/** Raise it if members with the older version could misunderstand the newer one. */
+/** Must be raised if members with the older protocol could misunderstand the newer one. */
 export const PROTOCOL_VERSION = 1;
 
-/** `bulk`: the bytes of a snapshot, requested by calls, so that nothing else waits behind them. */
+/**
+ * A `bulk` connection carries only the bytes of a snapshot, which are requested by calls, so that no other
+ * traffic waits behind them.
+ */
 export type Purpose = "raft" | "bulk";
 
 export interface Hello {
   readonly protocol: number;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  /** Grows with each recovery from one survivor, so that members of the old group cannot come back. */
+  /**
+   * Increases each time that the cluster is recovered from one surviving member, so that members of the old
+   * Raft group cannot connect.
+   */
   readonly recoveryEpoch: number;
   readonly purpose: Purpose;
-  /** Drawn at each start of the process. Absent: a release that says none. */
+  /** A random id of the sender's process, which is new at each start. Older releases do not send it. */
   readonly life?: string;
-  /** Its log ends here, on disk. Absent: as above. */
+  /** The last index of the Raft log on the sender's disk. Older releases do not send it. */
   readonly logIndex?: LogIndex;
-  /** The sender was removed, and has erased the cluster's secrets. It wants nothing else. */
+  /**
+   * The sender was removed from the cluster and has erased the cluster's secrets. The connection serves only
+   * to report this.
+   */
   readonly isErased?: true;
-  /** The sender understands the frame `ages`. Absent: a release before 0.5.0. */
+  /** The sender understands frames of the kind `ages`. Releases before 0.5.0 do not send this field. */
   readonly takesAges?: true;
 }
 
@@ -45,7 +57,7 @@ export function parseHello(value: unknown): Hello | null {
   };
 }
 
-/** Why this member refuses the sender of `hello`. Null: it accepts it. */
+/** Returns why this member refuses the sender of `hello`, or null if the sender is accepted. */
 export function whyRefused(hello: Hello, own: Hello, peerId: MemberId): string | null {
   if (hello.protocol !== PROTOCOL_VERSION) {
     return `it speaks version ${hello.protocol} of the peer protocol, this member ${PROTOCOL_VERSION}: upgrade the older of the two`;

@@ -1,4 +1,7 @@
-/** This thread's copy of the addresses that host names last had (`agent/status/name-watch.ts`). No connection to such a name waits for DNS. */
+/**
+ * This thread's copy of the IP addresses to which host names last resolved (`agent/status/name-watch.ts`). A
+ * connection to one of these names does not wait for DNS.
+ */
 
 export type KnownAddresses = ReadonlyMap<string, readonly string[]>;
 
@@ -12,7 +15,7 @@ export function setKnownAddresses(addresses: KnownAddresses): void {
   known = addresses;
 }
 
-/** The hosts to connect to for `host`: its known addresses, or else itself. */
+/** Returns the known IP addresses of `host`, or `host` itself if none are known. */
 export function hostsToDial(host: string): readonly string[] {
   return known.get(host) ?? [host];
 }

@@ -1,54 +1,73 @@
-/** What a member knows of its connection to another one. */
+/** The state of a member's outgoing connection to another member, which lasts across reconnections. */
 import type { MemberId } from "../base/ids.ts";
 import type { Connection } from "./connection.ts";
 
-/** The first pause before a member is dialed again. */
+/** The initial delay before a member is dialed again. */
 export const REDIAL_MS_MIN = 50;
 
 export interface PeerAddress {
   readonly id: MemberId;
-  /** host:port. */
+  /** The member's address, as host:port. */
   readonly address: string;
-  /** Tried in turn with `address`. */
+  /** The address from which the member has moved. It is dialed alternately with `address`. */
   readonly formerAddress?: string;
 }
 
-/** The connections to one member. */
+/** The outgoing connection to one member, and the attempts to open it. */
 export interface Link {
   readonly id: MemberId;
   peer: PeerAddress;
-  /** It was met where another member is expected. */
+  /**
+   * True if the link was created because this member answered at an address at which a different member was
+   * expected.
+   */
   readonly isMet: boolean;
-  /** Of the present or the next attempt. */
+  /** The address of the current or the next connection attempt. */
   address: string;
   outgoing: Connection | null;
-  /** Gives up the present attempt. */
+  /** Cancels the current connection attempt. Null if no attempt is running. */
   dialing: (() => void) | null;
-  /** The present attempt has sent its hello, at which the other side closes the connection before it. */
+  /**
+   * True once the current attempt has sent its hello. On receiving the hello, the peer closes the previous
+   * connection, which is then no failure.
+   */
   isGreeting: boolean;
-  /** When the first of Raft's messages was sent since the member was last heard. Null: none was. */
+  /**
+   * When the first Raft message was sent to the member since data last arrived from it. Null if none has been
+   * sent since.
+   */
   unansweredSinceMs: number | null;
   redialTimer: ReturnType<typeof setTimeout> | null;
   redialMs: number;
-  /** As last reported to `onConnected`. */
+  /** The value that was last reported to `onConnected`. */
   isConnected: boolean;
-  /** The incoming connection was lost. The outgoing one counts again once data arrives. */
+  /**
+   * True after the member's incoming connection was lost. The member is then reported as disconnected until
+   * data arrives from it, or a new connection opens.
+   */
   isDoubtful: boolean;
-  /** What was logged since it was connected last, so that a dead member does not fill the log. */
+  /**
+   * The failures that were logged since the last successful connection. Each is logged once, so that a dead
+   * member does not fill the log.
+   */
   readonly complaints: Set<string>;
 }
 
-/** A connection that is silent may wait for TCP's next try, which comes up to twice as late as an outage ends. A new one does not. */
+/**
+ * Checks whether the link has no connection, or one with an unanswered ping. A silent connection may be
+ * waiting for TCP's next retransmission, which can take up to twice as long as the outage. A new connection
+ * does not wait for that.
+ */
 export function needsDial({ outgoing }: Link): boolean {
   return outgoing === null || outgoing.isAwaited;
 }
 
-/** Whether one of these members is looked for at that address. */
+/** Checks whether `place` is the current or the former address of one of `peers`. */
 export function isExpectedAt(place: string, peers: readonly PeerAddress[]): boolean {
   return peers.some(({ address, formerAddress }) => place === address || place === formerAddress);
 }
 
-/** @param isMet it answers where another member is expected. */
+/** @param isMet whether the member answered at an address at which a different member was expected. */
 export function newLink(peer: PeerAddress, isMet: boolean): Link {
   return {
     id: peer.id,

@@ -1,13 +1,16 @@
 /** Limits repeated messages in the log, so that a misconfigured member cannot fill it. */
 
 const REPEAT_MS = 60_000;
-/** More different messages at a time look like an attack. Then the limiter starts again. */
+/**
+ * More distinct messages than this suggest an attack. The limiter then forgets all of them, so that its
+ * memory is bounded.
+ */
 const KEPT_MAX = 256;
 
 export class LogLimiter {
   readonly #saidAtMs = new Map<string, number>();
 
-  /** Whether to log the message now. */
+  /** Returns true if the message should be logged, because it was not logged within the last `REPEAT_MS`. */
   isNew(who: string, reason: string, nowMs: number): boolean {
     const key = `${who} ${reason}`;
     const saidAtMs = this.#saidAtMs.get(key);

@@ -1,7 +1,10 @@
-/** Runs a look about once a second, if possible in a wake-up that the thread has anyway. */
+/** Runs the check of the connections about once a second, if possible when the thread is awake anyway. */
 import { LOOK_EVERY_MS } from "./connection.ts";
 
-/** A look may be so much early, and its timer is so much late. */
+/**
+ * A check may run this much early. The timer fires this much late, so that another wake-up of the thread
+ * usually comes first.
+ */
 const LEEWAY_MS = 40;
 
 export class LookTimer {
@@ -14,7 +17,7 @@ export class LookTimer {
     this.#timer = setInterval(() => this.offer(), LOOK_EVERY_MS + LEEWAY_MS);
   }
 
-  /** The thread is awake. */
+  /** Runs the check if it is due. Call this when the thread is awake anyway. */
   offer(): void {
     const nowMs = performance.now();
     if (nowMs - this.#lookedAtMs < LOOK_EVERY_MS - LEEWAY_MS) return;

@@ -1,16 +1,17 @@
 /**
- * Encodes Raft's messages. They do not contain sender and receiver: the connection knows both. Numbers are doubles, which are exact for
- * every possible index and term.
+ * Encodes and decodes Raft's messages. An encoded message omits the sender and the receiver, because the
+ * connection identifies both. Numbers are encoded as doubles, which are exact for every possible index and
+ * term.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Entry, EntryId, EntryKind, Message } from "../raft/engine/message.ts";
 import { MalformedError } from "./malformed.ts";
 
-/** The messages that travel as frames. The contents of a snapshot have their own connection. */
+/** The Raft messages that are sent as frames. A snapshot is downloaded over a separate connection. */
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
-/** Append only: the position in the list is the byte on the wire. */
+/** New types must be added at the end, because a type's position in this list is its byte on the wire. */
 const TYPES = [
   "pre-vote",
   "vote",
@@ -25,12 +26,15 @@ const TYPES = [
 
 const KINDS = ["noop", "command", "config"] as const satisfies readonly EntryKind[];
 
-/** The size of an entry without its data: term, index, kind, length. */
+/** The encoded size of a log entry without its data: term, index, kind and length. */
 const ENTRY_BYTES = 8 + 8 + 1 + 4;
-/** The largest size of a message without its entries. */
+/** The largest encoded size of a message without its entries. */
 const HEAD_BYTES = 1 + 7 * 8;
 
-/** A snapshot is not encoded: its receiver gives the message to its own engine. */
+/**
+ * Encodes any Raft message but a snapshot. The follower that has downloaded a snapshot creates that message
+ * for its own engine.
+ */
 export function encodeMessage(message: Message): Uint8Array {
   assert(message.type !== "snapshot", "a snapshot does not travel as a message");
   const entries = message.type === "append" ? message.entries : [];
@@ -78,7 +82,9 @@ export function encodeMessage(message: Message): Uint8Array {
   return writer.done();
 }
 
-/** @throws {MalformedError} if the bytes are no message, or one that no engine sends. */
+/**
+ * @throws {MalformedError} if the bytes are not a Raft message, or are a message that no engine would send.
+ */
 export function decodeMessage(payload: Uint8Array, from: MemberId, to: MemberId): Message {
   const reader = new Reader(payload);
   const type = TYPES[reader.byte()];
@@ -121,7 +127,10 @@ function decodeBody(
   }
 }
 
-/** Checks the sender's entries: no gap, and terms that never go back. */
+/**
+ * Decodes the entries of an append message, and checks that their indexes have no gap and that their terms
+ * never decrease.
+ */
 function decodeEntries(reader: Reader, previous: EntryId, term: Term): readonly Entry[] {
   const count = reader.number();
   const entries: Entry[] = [];

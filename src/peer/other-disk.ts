@@ -1,42 +1,55 @@
 /**
- * One member is one disk. Two things look like a member and are not: a copy of its host that runs beside it, and its own disk set back to
- * a snapshot, which has forgotten what it promised. Either is told so, and is not spoken with.
+ * Raft assumes that each member has exactly one disk, which forgets nothing. Two kinds of host have a
+ * member's certificate and break that assumption:
+ * - A copy of the member's host that runs beside the original. Both would vote.
+ * - The member's host after its disk was restored from a snapshot. It has lost votes and log entries that it
+ *   had acknowledged.
+ *
+ * The other members notify such a host, and drop its messages.
  */
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Connection } from "./connection.ts";
 import { PeerError } from "./peer-error.ts";
 
-/** What a member knows of its own disk, and of those of others. */
+/** What a member knows about its own process and disk, and about the disks of the other members. */
 export interface DiskFacts {
-  /** Drawn at each start of the process. */
+  /** A random id of this process, which is new at each start. */
   readonly life: string;
-  /** Where the log ends here, on disk. */
+  /** Returns the last index of the Raft log on this member's disk. */
   logIndex(): LogIndex;
-  /** As far as the log is known to have been on a member's disk. */
+  /** Returns the index up to which the Raft log is known to have been on that member's disk. */
   knownOf(id: MemberId): LogIndex;
 }
 
-/** `hadIndex`: it had the log up to there, and has less now; null: the member runs on another host. */
+/**
+ * Why a host is refused. If its disk was restored, `hadIndex` is the index that its Raft log once reached.
+ * `hadIndex` is null if the member already runs on another host.
+ */
 export interface OtherDisk {
   readonly hadIndex: LogIndex | null;
 }
 
-/** What a member is told that shows another disk. */
+/** The call that notifies a host that it is a copy, or that its disk was restored from a snapshot. */
 export const OTHER_DISK_METHOD = "peer.other-disk";
-/** Whoever answers this lives. */
+/**
+ * The call that tests whether the process behind a connection is still running. Any answer proves that it is.
+ */
 export const ALIVE_METHOD = "peer.alive";
 
 const TOLD_MS_MAX = 1_000;
 const ALIVE_MS_MAX = 2_000;
 
-/** The disk behind a connection has less than it had. */
+/** Returns a mismatch if the peer's Raft log is shorter than it is known to have been, and otherwise null. */
 export function setBack({ hello, peerId }: Connection, own: DiskFacts | undefined): OtherDisk | null {
   if (own === undefined || hello?.logIndex === undefined) return null;
   const hadIndex = own.knownOf(peerId);
   return hello.logIndex < hadIndex ? { hadIndex } : null;
 }
 
-/** Whether a connection of another process of the same member is no leftover: it is asked, so no clock decides. */
+/**
+ * Checks whether the process behind an older connection of a member is still running, after another process
+ * of that member has connected. The older process is asked directly, so that no clocks are compared.
+ */
 export async function isAlive(older: Connection): Promise<boolean> {
   try {
     await older.call(ALIVE_METHOD, null, ALIVE_MS_MAX);
@@ -46,7 +59,7 @@ export async function isAlive(older: Connection): Promise<boolean> {
   }
 }
 
-/** Then closes the connection. */
+/** Notifies the peer of the mismatch, and then closes the connection. */
 export function tellOtherDisk(connection: Connection, told: OtherDisk): void {
   const close = () => connection.close(`refused: ${whyOther(told)}`);
   connection.call(OTHER_DISK_METHOD, told, TOLD_MS_MAX).then(close, close);

@@ -1,17 +1,24 @@
 /**
- * The queue for a slow peer. It is limited: first, frames that are repeated anyway are dropped, and if that is not enough the
- * connection is closed. Heartbeats go first, so that a follower that reads slowly does not think that its leader is dead.
+ * The bounded queue of frames for a slow peer. When the queue is full, frames that will be sent again anyway
+ * are dropped first. If that is not enough, the connection is closed. Heartbeats are sent before other
+ * frames, so that a follower that reads slowly does not conclude that its leader is dead.
  */
 
 export interface OutboxLimits {
   readonly bytesMax: number;
-  /** Heartbeats are small and soon outdated. Beyond this number the oldest is dropped. */
+  /**
+   * The largest number of queued urgent frames. Beyond it the oldest is dropped, because heartbeats are soon
+   * outdated.
+   */
   readonly urgentMax: number;
 }
 
 /**
- * `urgent`: heartbeats, votes and the like. `repeated`: will be sent again (entries). `latest`: replaced by a newer one with the same
- * `topic` (a status). `once`: never sent again (a call, an answer).
+ * How the queue treats a frame:
+ * - `urgent`: the frame is sent first (heartbeats, votes and the like).
+ * - `repeated`: the frame may be dropped, because it will be sent again (log entries).
+ * - `latest`: a newer frame with the same `topic` replaces the frame (a status).
+ * - `once`: the frame must not be dropped, because it is never sent again (a call or an answer).
  */
 export type Delivery =
   | { readonly kind: "urgent" | "repeated" | "once" }
@@ -22,7 +29,7 @@ interface Waiting {
   readonly bytes: Uint8Array;
 }
 
-/** The memory that a waiting frame needs beside its bytes. */
+/** The memory that a queued frame needs in addition to its bytes. */
 const FRAME_OVERHEAD_BYTES = 64;
 
 export class Outbox {
@@ -39,7 +46,10 @@ export class Outbox {
     return this.#bytes;
   }
 
-  /** @returns false if there is no room although everything possible was dropped. Then close the connection. */
+  /**
+   * @returns false if the queue is over its limit even after all droppable frames were dropped. The caller
+   * must then close the connection.
+   */
   push(delivery: Delivery, bytes: Uint8Array): boolean {
     if (delivery.kind === "urgent") {
       this.#urgent.push(bytes);
@@ -57,7 +67,7 @@ export class Outbox {
     return true;
   }
 
-  /** The next frame to send. Null if none waits. */
+  /** Removes and returns the next frame to send, or null if the queue is empty. */
   shift(): Uint8Array | null {
     const urgent = this.#urgent.shift();
     if (urgent !== undefined) return urgent;

@@ -1,4 +1,7 @@
-/** Reads certificates and revocation lists of the owner's CAs: whether PostgreSQL and its members can work with them. */
+/**
+ * Checks whether PostgreSQL and the members can work with custom certificates and revocation lists, which
+ * come from the operator's CAs instead of the cluster's CA.
+ */
 import type { ListsCover } from "../cluster/identity/own-files.ts";
 import "reflect-metadata";
 import { constants, type KeyObject, X509Certificate as NodeCertificate, verify } from "node:crypto";
@@ -6,20 +9,24 @@ import { X509Certificate, X509Crl } from "@peculiar/x509";
 import { elementsIn, subjectBytesOf } from "../base/der.ts";
 
 const RSA_BITS_MIN = 2048;
-/** OpenSSL verifies no signature of a larger key. */
+/** OpenSSL does not verify signatures of larger RSA keys. */
 const RSA_BITS_MAX = 16_384;
 /** The curves of TLS 1.3 (RFC 8446, 4.2.3). */
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
-/** OpenSSL's clients take 100 KiB. */
+/** The largest size of the server's certificate chain. OpenSSL's clients accept up to 100 KiB. */
 const CHAIN_BYTES_MAX = 64 * 1024;
-/** The server names all CAs to each client, in a field of 64 KiB that the cluster's CAs are in too. */
+/**
+ * The largest total size of the CAs' names. The server sends all names to each client in one field of 64 KiB,
+ * which must also hold the names of the cluster's CAs.
+ */
 const NAMES_BYTES_MAX = 60 * 1024;
 
 /**
- * Why PostgreSQL cannot show this certificate, as the end of a sentence. Null: it can. With one that OpenSSL finds too weak it would not start;
- * others it loads, and then no handshake succeeds.
+ * Returns why PostgreSQL cannot present this certificate chain, worded as the end of a sentence, or null if
+ * it can. PostgreSQL would not start with a certificate that OpenSSL finds too weak. It would load other
+ * unusable certificates, but then no handshake would succeed.
  *
- * @param chain the server's certificate first.
+ * @param chain the certificates, starting with the server's.
  */
 export function whyNotShown(chain: readonly string[]): string | null {
   const bytes = chain.reduce((sum, pem) => sum + new NodeCertificate(pem).raw.length, 0);
@@ -32,11 +39,13 @@ export function whyNotShown(chain: readonly string[]): string | null {
     const bits = publicKey.asymmetricKeyDetails?.modulusLength;
     if (bits !== undefined && bits < RSA_BITS_MIN)
       return `has a key of ${bits} bits, and needs at least ${RSA_BITS_MIN}`;
-    // The package's type lacks the name, and promises a hash that EdDSA and unknown algorithms do not have.
+    // The x509 package's type for the algorithm lacks `name`, and wrongly requires `hash`, which EdDSA and
+    // unknown algorithms do not have.
     const { name, hash }: { name?: string; hash?: { name: string } } = new X509Certificate(pem)
       .signatureAlgorithm;
     if (subject !== issuer && hash?.name === "SHA-1") return "is signed with SHA-1, which OpenSSL refuses";
-    // RFC 5929, 4.1: the binding is a hash by the function of the signature, and EdDSA names none.
+    // SCRAM's channel binding hashes the certificate with the hash function of its signature (RFC 5929, 4.1),
+    // and EdDSA names no such function.
     if (at === 0 && hash === undefined)
       return `is signed with ${name}, with which PostgreSQL cannot bind the members' password to the connection: have it signed with RSA or ECDSA, and SHA-256 or more`;
   }
@@ -54,12 +63,15 @@ export function namesFitHandshake(authorities: readonly string[]): boolean {
   return sizes.reduce((sum, size) => sum + size, 0) <= NAMES_BYTES_MAX;
 }
 
-/** OpenSSL trusts a chain only if it ends at a root. */
+/** Checks whether one of the CAs is self-signed. OpenSSL trusts a chain only if it ends at such a root. */
 export function hasRoot(authorities: readonly string[]): boolean {
   return authorities.map((pem) => new NodeCertificate(pem)).some(({ subject, issuer }) => subject === issuer);
 }
 
-/** @throws if one of them cannot be read. */
+/**
+ * Determines which CAs have revocation lists, and when those lists are valid.
+ * @throws if a list or a certificate cannot be read.
+ */
 export function coverOf(lists: readonly string[], authorities: readonly string[]): ListsCover {
   const read = lists.map(readList);
   const known = authorities.map((pem) => {
@@ -67,7 +79,7 @@ export function coverOf(lists: readonly string[], authorities: readonly string[]
     const named = read.filter(({ head }) => head.issuer === subject);
     return { subject, named, own: named.filter((list) => mayBeSignedBy(list, pem)) };
   });
-  // Clients bring their intermediate CAs along, and those need lists too.
+  // Clients send their intermediate CAs in the handshake, and those CAs need valid revocation lists too.
   const ofOthers = read.filter(({ head }) => !known.some(({ subject }) => subject === head.issuer));
   const spans = [...known.map(({ own }) => own), ...Map.groupBy(ofOthers, ({ head }) => head.issuer).values()]
     .filter((group) => group.length > 0)
@@ -90,12 +102,16 @@ export function coverOf(lists: readonly string[], authorities: readonly string[]
 }
 
 interface List {
-  /** Without the entries. */
+  /** The parsed revocation list, without its entries. */
   readonly head: X509Crl;
+  /** The DER bytes that the list's signature covers. */
   readonly signed: Buffer;
 }
 
-/** A renewed CA has the old name and a new key. True also for kinds of signatures that are not checked here. */
+/**
+ * Checks the list's signature, because the issuer's name is not enough: a renewed CA has the old name and a
+ * new key. Also returns true for kinds of signature that this function cannot verify.
+ */
 function mayBeSignedBy({ head, signed }: List, authorityPem: string): boolean {
   const { name, hash }: { name?: string; hash?: { name: string } } = head.signatureAlgorithm;
   const isRsa = name === "RSASSA-PKCS1-v1_5" || name === "RSA-PSS";
@@ -106,7 +122,7 @@ function mayBeSignedBy({ head, signed }: List, authorityPem: string): boolean {
     const padding = name === "RSA-PSS" ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {};
     return verify(hash.name.replace("-", ""), signed, { key, ...padding }, Buffer.from(head.signature));
   } catch {
-    // PostgreSQL's OpenSSL knows more kinds of keys than this runtime.
+    // The list is accepted, because PostgreSQL's OpenSSL supports more kinds of keys than this runtime.
     return true;
   }
 }
@@ -115,7 +131,8 @@ const SEQUENCE = 0x30;
 const TIMES = [0x17, 0x18];
 
 /**
- * Parses only the head of a list. The package needs a second for ten thousand entries, in which the member would renew no lease.
+ * Parses a revocation list without its entries. The x509 package needs a second for ten thousand entries,
+ * during which the member would not renew its lease.
  *
  * @see RFC 5280, 5.1: the entries are the sequence after the times.
  */

@@ -1,8 +1,8 @@
 /**
- * Why a call to another member has no answer.
- *
- * `unreachable` and `overloaded`: it was not sent, or not read, so nothing happened. `refused`: the member answered that it failed.
- * `lost` and `deadline`: it is unknown whether it happened.
+ * A call to another member has failed. `kind` shows whether the call may have taken effect:
+ * - `unreachable` and `overloaded`: the call was not sent or not handled, so it had no effect.
+ * - `refused`: the member answered with an error.
+ * - `lost` and `deadline`: no answer came, so it is unknown whether the call took effect.
  */
 export class PeerError extends Error {
   override readonly name = "PeerError";

@@ -1,4 +1,7 @@
-/** Calls without an answer. Their number is limited, and each ends: with its answer, at its deadline, or with the connection. */
+/**
+ * Tracks the outgoing calls of one connection that wait for an answer. Their number is limited. Each call is
+ * settled by its answer, by its deadline, or by the loss of the connection.
+ */
 
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -22,9 +25,9 @@ export class PendingCalls {
   }
 
   /**
-   * Waits for the answer to a call that `send` sends.
+   * Sends a call through `send`, and waits for the answer.
    *
-   * @throws {PeerError} (as a rejection) `overloaded`, `lost`, `deadline` or `refused`.
+   * @throws {PeerError} (as a rejection) `unreachable`, `overloaded`, `lost`, `deadline` or `refused`.
    */
   wait(method: string, deadlineMs: number, send: (id: number) => void): Promise<unknown> {
     if (this.#calls.size >= this.#countMax) {
@@ -57,14 +60,17 @@ export class PendingCalls {
     this.#take(id)?.reject(error);
   }
 
-  /** The connection is gone: all calls are lost. */
+  /** Rejects all pending calls as `lost`, because the connection has closed. */
   loseAll(): void {
     for (const id of [...this.#calls.keys()]) {
       this.reject(id, new PeerError("lost", `the connection to ${this.#peerId} was lost before it answered`));
     }
   }
 
-  /** Undefined if the answer came after the deadline. */
+  /**
+   * Removes and returns a pending call. Returns undefined if the call is not pending, for example because its
+   * deadline has passed.
+   */
   #take(id: number): PendingCall | undefined {
     const call = this.#calls.get(id);
     this.#calls.delete(id);

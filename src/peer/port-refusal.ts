@@ -2,10 +2,16 @@ import { connect } from "node:net";
 import { type Address, parseAddress } from "./address.ts";
 import { hostsToDial } from "./known-addresses.ts";
 
-/** A refusal comes within a round trip. A new attempt is sooner than TCP's next one. */
+/**
+ * A host refuses a connection within one round trip. After this timeout, a new attempt is faster than waiting
+ * for TCP's retransmission.
+ */
 const ANSWER_MS = 500;
 
-/** Whether the host itself says that nothing listens at `host:port`. False: something does, or there is no answer. Never rejects. */
+/**
+ * Checks whether the host actively refuses connections to `host:port` at all its known IP addresses, which
+ * shows that nothing listens there. Returns false if something listens or nothing answers. Never rejects.
+ */
 export async function isPortRefusing(address: string): Promise<boolean> {
   const parsed = parseAddress(address);
   if (!parsed.ok) return false;

@@ -1,8 +1,10 @@
 /**
- * Revocation lists for PostgreSQL's `ssl_crl_file`.
+ * Creates and reads the revocation lists for PostgreSQL's `ssl_crl_file`.
  *
- * Once there is a list, OpenSSL requires a valid one of the CA for every certificate, the members' too, and refuses all of them without
- * it. So a list is valid as long as its CA: a wrong clock, a missing leader or a host that was off for a year never locks anybody out.
+ * Once that file is set, OpenSSL requires a valid list from the CA of every certificate, including the
+ * members' certificates, and refuses them all if the list is missing or expired. A list is therefore valid
+ * for as long as its CA, so that a wrong clock, a missing leader or a host that was off for a year never
+ * locks anybody out.
  */
 import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
 import "reflect-metadata";
@@ -11,12 +13,12 @@ import { ALGORITHM, importPrivateKey } from "./certificates.ts";
 
 /** A revoked certificate. */
 export interface Revocation {
-  /** Hexadecimal, as in the certificate. */
+  /** The certificate's serial number, in hexadecimal. */
   readonly serial: string;
   readonly atMs: number;
 }
 
-/** The revocation list of a CA, in PEM with a line break at its end. An empty list revokes nothing. */
+/** Creates a CA's revocation list, as PEM with a line break at the end. An empty list revokes nothing. */
 export async function signRevocations(
   { certificatePem, privateKeyPem }: CertificateAuthority,
   revocations: readonly Revocation[],
@@ -34,18 +36,19 @@ export async function signRevocations(
     signingAlgorithm: ALGORITHM,
     signingKey: await importPrivateKey(privateKeyPem),
   });
-  // The package's own PEM has the label CRL, which OpenSSL does not read.
+  // The PEM text is built by hand, because the x509 package writes the label `CRL`, which OpenSSL does not
+  // read.
   const lines = list.toString("base64").match(/.{1,64}/g) ?? [];
   return `-----BEGIN X509 CRL-----\n${lines.join("\n")}\n-----END X509 CRL-----\n`;
 }
 
-/** Splits a text into its lists, in order. */
+/** Splits a PEM text into its revocation lists, in their order. */
 export function revocationListsIn(pems: string): readonly string[] {
   const found = pems.match(/-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g) ?? [];
   return found.map((list) => `${list}\n`);
 }
 
-/** The serial numbers in a list. Null: the list is not of this CA. */
+/** Returns the serial numbers in a revocation list, or null if this CA did not sign the list. */
 export async function serialsRevokedBy(
   listPem: string,
   authorityPem: string,

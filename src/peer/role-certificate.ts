@@ -1,4 +1,7 @@
-/** Client certificates of PostgreSQL's roles (`clientcert`, the method `cert`), signed by the cluster's CA. */
+/**
+ * Signs client certificates for PostgreSQL roles with the cluster's CA. They serve `pg_hba.conf` rules with
+ * the option `clientcert` or the method `cert`.
+ */
 import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
 import "reflect-metadata";
 import { createPublicKey } from "node:crypto";
@@ -17,8 +20,9 @@ import { err, ok, type Result } from "../base/result.ts";
 import { ALGORITHM, fingerprint, importPrivateKey, keyOfRequest, pem, serialNumber } from "./certificates.ts";
 
 /**
- * A member's certificate has its cluster here, and members check that. So a role's certificate is never accepted as a member's,
- * whatever the role is called.
+ * The organization (O) in a role's certificate. A member's certificate has the cluster's id in that field,
+ * which the members check. So a role's certificate is never accepted as a member's, whatever the role's name
+ * is.
  */
 const ROLE_ORGANIZATION = "guacamole-roles";
 const RSA_BITS_MIN = 2048;
@@ -26,18 +30,19 @@ const CURVES: ReadonlySet<string | undefined> = new Set(["prime256v1", "secp384r
 
 export interface SignedRole {
   readonly certificatePem: string;
-  /** Hexadecimal. */
+  /** The certificate's serial number, in hexadecimal. */
   readonly serial: string;
-  /** SHA-256 of the CA's certificate, hexadecimal. */
+  /** The SHA-256 of the signing CA's certificate, in hexadecimal. */
   readonly authority: string;
   readonly expiresAtMs: number;
 }
 
 /**
- * Signs a certificate for clients only, with the role's name as its common name. It is not valid longer than the CA. Of the request
- * only the public key is used.
+ * Signs a certificate for client authentication only, with the role's name as its common name. The
+ * certificate expires no later than the CA. The request supplies only the public key.
  *
- * Fails if the request cannot be read, is not signed by its own key, or has a weak key.
+ * Returns an error if the request cannot be read, is not signed with the key that it contains, or has a weak
+ * key.
  */
 export async function signRole(
   authority: CertificateAuthority,
@@ -56,7 +61,8 @@ export async function signRole(
     serialNumber: serial,
     subject: [{ CN: [role] }, { O: [ROLE_ORGANIZATION] }],
     issuer: issuer.subject,
-    // As for members: this host's clock may be ahead of the others'.
+    // The validity starts with the CA's, as for members' certificates, because this host's clock may be ahead
+    // of the other hosts' clocks.
     notBefore: issuer.notBefore,
     notAfter: new Date(expiresAtMs),
     signingKey: await importPrivateKey(authority.privateKeyPem),

@@ -1,11 +1,14 @@
-/** The last word of a removed member. It can propose and ask nothing any more, so the word is in its hello. */
+/**
+ * Lets a removed member report that it has erased the cluster's secrets. The other members accept no
+ * proposals or calls from a removed member, so the report is a flag in its hello.
+ */
 import type { MemberId } from "../base/ids.ts";
 import { DEFAULT_CONNECTION_LIMITS } from "./connection.ts";
 import { dialMember } from "./dial-member.ts";
 import { type Hello, PROTOCOL_VERSION } from "./hello.ts";
 import type { Credentials } from "./secure-socket.ts";
 
-/** By this call a member's Raft thread passes the word on to its main thread. */
+/** The call by which the receiving member's Raft thread passes the report on to its main thread. */
 export const ERASED_METHOD = "peer.erased";
 
 const DEADLINE_MS = 2_000;
@@ -15,7 +18,10 @@ export interface Farewell extends Pick<Hello, "clusterId" | "memberId" | "recove
   readonly credentials: Credentials;
 }
 
-/** Tells each member once. Resolves when all have hung up, or are out of reach. */
+/**
+ * Sends the report once to each other member. Resolves when every member has closed the connection, has timed
+ * out, or is unreachable.
+ */
 export async function sayErased({ members, credentials, ...who }: Farewell): Promise<void> {
   const hello: Hello = { ...who, protocol: PROTOCOL_VERSION, purpose: "bulk", isErased: true };
   const tell = ({ id, peerAddress }: Farewell["members"][number]) =>

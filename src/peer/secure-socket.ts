@@ -1,9 +1,10 @@
 /**
- * A TLS connection between members over Bun's own sockets. Those of `node:tls` need three times the CPU for the small messages of
- * members.
+ * TLS connections between members. They use Bun's native sockets, because the sockets of `node:tls` need
+ * three times the CPU for the members' small messages.
  *
- * Both sides have a certificate. A socket is returned only after the other side's certificate was verified with the CA. The caller
- * checks whom it names. The host's name proves nothing and is not checked.
+ * Both sides present a certificate. The caller gets a socket only after the peer's certificate was verified
+ * against the CA, and must itself check which member the certificate names. The host name proves nothing, and
+ * is not checked.
  */
 
 import type { PeerCertificate } from "node:tls";
@@ -19,9 +20,9 @@ export interface Credentials {
 
 export interface SecureEvents {
   onData(chunk: Uint8Array): void;
-  /** All bytes that `write` had kept were sent. */
+  /** Called when all bytes that `write` had buffered have been sent. */
   onDrain(): void;
-  /** Called once, but not if this side closed the connection. */
+  /** Called once when the connection closes, unless this side closed it. */
   onClose(reason: string): void;
 }
 
@@ -31,7 +32,7 @@ export const CLOSED_BY_OTHER = "closed by the other side";
 
 export class SecureSocket {
   readonly #raw: Raw;
-  /** The other side's address. Stored, because a closed socket cannot return it. */
+  /** The peer's IP address. It is stored because a closed socket cannot return it. */
   readonly remoteAddress: string;
   #events: SecureEvents | null = null;
   #unsent: Uint8Array[] = [];
@@ -46,22 +47,25 @@ export class SecureSocket {
     return this.#isClosed;
   }
 
-  /** Whether written bytes still wait for the other side. */
+  /** True if written bytes are still buffered, because the peer has not read enough. */
   get hasUnsent(): boolean {
     return this.#unsent.length > 0;
   }
 
-  /** The contents of the verified certificate. */
+  /** The peer's verified certificate. */
   get certificate(): PeerCertificate {
     return this.#raw.getPeerCertificate();
   }
 
-  /** Sets the receiver of all later events. */
+  /** Sets the callbacks for all later events of the socket. */
   take(events: SecureEvents): void {
     this.#events = events;
   }
 
-  /** @returns false if the other side is slow. The bytes are kept, and `onDrain` says when to send more. */
+  /**
+   * @returns false if the socket is closed or the peer is slow. For a slow peer the bytes are buffered, and
+   * `onDrain` signals when more may be written.
+   */
   write(bytes: Uint8Array): boolean {
     if (this.#isClosed) return false;
     if (this.#unsent.length === 0) {
@@ -74,7 +78,10 @@ export class SecureSocket {
     return false;
   }
 
-  /** Written bytes are still sent, unless the other side does not read them. */
+  /**
+   * Closes the socket. Written bytes are still delivered, unless some are buffered because the peer does not
+   * read: then the connection is reset.
+   */
   destroy(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -108,7 +115,7 @@ export class SecureSocket {
   }
 }
 
-/** The handlers of every `SecureSocket`, whichever side opened it. */
+/** The socket handlers that every `SecureSocket` uses, whichever side opened the connection. */
 const LIVE = {
   data: (raw: Raw, chunk: Uint8Array) => loudly(() => raw.data.received(chunk)),
   drain: (raw: Raw) => loudly(() => raw.data.drained()),
@@ -118,8 +125,8 @@ const LIVE = {
 };
 
 /**
- * Bun passes exceptions of a handler to the socket's error handler. They are bugs of guacamole, not errors of the socket, so they are
- * thrown outside.
+ * Runs `step`, and rethrows its exception outside the socket handler. Bun would pass the exception to the
+ * socket's error handler, but it is a bug in guacamole, not an error of the socket.
  */
 function loudly(step: () => void): void {
   try {
@@ -133,24 +140,30 @@ function loudly(step: () => void): void {
 
 export interface SecureListener {
   readonly port: number;
-  /** Accepts no new connections. Existing ones continue. */
+  /** Stops accepting connections. Established connections continue. */
   stop(): void;
 }
 
-/** Limits for clients without a verified certificate. */
+/** Limits for clients whose certificate is not verified yet. */
 export interface HandshakeLimits {
   readonly deadlineMs: number;
-  /** Handshakes at a time. More clients are disconnected at once. */
+  /** The largest number of concurrent handshakes. Further clients are disconnected immediately. */
   readonly countMax: number;
 }
 
 export interface ListenEvents {
   onSecure(socket: SecureSocket): void;
-  /** @param shown a refused certificate (DER) whose owner has proved to have its key. Null: there was none. */
+  /**
+   * @param shown the refused certificate (DER), if the client has proved that it holds the certificate's key.
+   * Otherwise null.
+   */
   onRefused(reason: string, address: string, shown: Uint8Array | null): void;
 }
 
-/** @throws if the address cannot be used. */
+/**
+ * Listens for TLS connections that present a client certificate of the CA.
+ * @throws if the address cannot be used.
+ */
 export function listenSecurely(
   { host, port }: Address,
   credentials: Credentials,
@@ -192,7 +205,8 @@ export function listenSecurely(
             events.onSecure(raw.data);
             return;
           }
-          // The handshake also completes with a refused certificate. Then the client has proved to have its key.
+          // The handshake can complete although the certificate is refused. The client has then proved that
+          // it holds the certificate's key.
           const shown = isThrough ? (raw.getPeerCertificate().raw ?? null) : null;
           raw.data.destroy();
           const reason = error?.message ?? "its certificate was not verified";
@@ -219,15 +233,18 @@ export function listenSecurely(
 }
 
 export interface DialEvents {
-  /** Called once, unless the connection failed or was given up. */
+  /** Called once after the handshake, unless the attempt has failed or was cancelled. */
   onSecure(socket: SecureSocket): void;
-  /** Called once, unless the connection was secure or was given up. */
+  /** Called once if the attempt fails, but not after `onSecure` or a cancellation. */
   onFailed(reason: string): void;
 }
 
 const OTHER_AUTHORITY = /self.signed certificate|unable to (get|verify)/;
 
-/** OpenSSL's message, with an explanation for a member that was away while the cluster's CA was replaced. */
+/**
+ * Returns OpenSSL's error message. For an unknown CA it adds the remedy for a member that was down while the
+ * cluster's CA was replaced.
+ */
 function explainUnverified(error: Error | null): string {
   const said = error?.message ?? "its certificate was not verified";
   return OTHER_AUTHORITY.test(said)
@@ -235,14 +252,20 @@ function explainUnverified(error: Error | null): string {
     : said;
 }
 
-/** The kernel repeats an unanswered SYN only after a second or more. */
+/**
+ * The interval between additional TCP connection attempts. The kernel retransmits an unanswered SYN only
+ * after a second or more.
+ */
 const KNOCK_EVERY_MS = 400;
 
 /**
- * While the host does not answer, further connections are begun, and the first that stands is used. A frozen process gets only one: its
- * kernel answers. The known addresses of a name take turns, and the attempt fails when each of them has.
+ * Opens a TLS connection. While the host does not answer, further TCP connections are started, and the first
+ * one that is established is used. A frozen process gets only one connection, because its kernel answers. The
+ * known IP addresses of a host name are tried in rotation, and the attempt fails when all of them have
+ * failed.
  *
- * @returns a function that gives up the attempt. After it no callback is called. It has no effect once the connection is secure.
+ * @returns a function that cancels the attempt, after which no callback is called. The function has no effect
+ * once the handshake has succeeded.
  */
 export function dialSecurely(
   { host, port }: Address,
@@ -300,11 +323,13 @@ export function dialSecurely(
         if (opened === raw) fail(error?.message ?? "closed during the TLS handshake");
         LIVE.close(opened, error);
       },
-      // Without a route to the host Bun calls this before `connect` returns.
+      // The failure is deferred, because Bun calls this handler before `connect` returns if there is no route
+      // to the host.
       connectError: (_, error) => void setImmediate(() => failToConnect(hostname, error)),
     },
   });
-  // No callback is called before this function returns, whatever is wrong.
+  // Starts one TCP connection. Failures are handled asynchronously, because no callback may be called before
+  // `dialSecurely` returns.
   const knock = (): void => {
     const hostname = candidates.shift() ?? host;
     candidates.push(hostname);

@@ -1,4 +1,6 @@
-/** Reads the client certificate of a caller of the API, which a foreign CA has signed. */
+/**
+ * Reads the client certificate that a caller of the API has presented, and that an external CA has signed.
+ */
 import "reflect-metadata";
 import { createHash } from "node:crypto";
 import {
@@ -11,11 +13,12 @@ import {
 const NAMES_MAX = 100;
 
 /**
- * The contents of a certificate, without any judgement. Times in milliseconds since 1970; the SHA-256 is over the DER form,
- * hexadecimal. Names are written as in RFC 4514, so that different names never look equal.
+ * Returns the contents of a certificate, without deciding whether to trust it. Times are in milliseconds
+ * since 1970. The SHA-256 is that of the DER form, in hexadecimal. Distinguished names are formatted as in
+ * RFC 4514, so that different names never look equal.
  *
- * @param der of a certificate that TLS has verified.
- * @throws if it is not a certificate.
+ * @param der a certificate that TLS has verified.
+ * @throws if `der` is not a certificate.
  */
 export function readShownCertificate(der: Uint8Array) {
   const bytes = new Uint8Array(der);

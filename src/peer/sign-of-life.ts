@@ -1,3 +1,4 @@
+/** Checks whether a remote PostgreSQL is responsive, without logging in. */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { type Address, parseAddress } from "./address.ts";
@@ -7,15 +8,16 @@ import { hostsToDial } from "./known-addresses.ts";
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 
 /**
- * Whether the PostgreSQL at host:port answers an `SSLRequest`. That needs no login, no catalog and no free connection. A connection that is
- * only accepted is no sign: the kernel does that for a stopped server, and a proxy for a dead one. Never rejects.
+ * Checks whether the PostgreSQL at host:port answers an `SSLRequest`, which needs no login, no catalog and no
+ * free connection slot. An accepted TCP connection is no evidence, because the kernel also accepts one for a
+ * frozen server, and a proxy for a dead server. Never rejects.
  */
 export function askForSign(address: string, deadlineMs: number): Promise<boolean> {
   const place = parseAddress(address);
   if (!place.ok) return Promise.resolve(false);
   const { host, port } = place.value;
   const asked = hostsToDial(host).map((each) => askAt({ host: each, port }, deadlineMs));
-  // The first sign counts at once, while another address may be silent.
+  // The first answer decides immediately, because another IP address of the host may never answer.
   return Promise.any(asked.map(async (sign) => (await sign) || Promise.reject(sign))).catch(() => false);
 }
 
@@ -33,7 +35,8 @@ function askAt(place: Address, deadlineMs: number): Promise<boolean> {
     const letter = answer.toString("latin1", 0, 1);
     resolve(letter === "S" || letter === "N");
     if (letter !== "S") return void socket.end();
-    // The server logs a handshake that is broken off. Nothing is sent after it, so it does not matter whose certificate it shows.
+    // The TLS handshake is completed, because the server would log an aborted one. The server's certificate
+    // need not be verified, because nothing is sent after the handshake.
     const secure = connectTls({ socket, rejectUnauthorized: false }, () => secure.end());
     secure.on("error", giveUp).on("close", giveUp).resume();
   });

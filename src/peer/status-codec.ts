@@ -1,39 +1,49 @@
 /**
- * Encodes the status that members send each other, as JSON, with ages instead of times: clocks of different hosts are never compared.
+ * Defines and validates the statuses that members send each other as JSON. They carry ages instead of
+ * timestamps, so that the clocks of different hosts are never compared.
  */
 import { type LogIndex, type MemberId, parseMemberId } from "../base/ids.ts";
 import type { StateHash } from "../cluster/consensus.ts";
 import type { FencingState, MemberStatus, PostgresStatus } from "../cluster/observation.ts";
 import { MalformedError } from "./malformed.ts";
 
-/** Measurements of a member's host and its applied state, which it sends with each status. */
+/**
+ * Measurements of a member's host, and the hash of its applied state. The member sends them with each status.
+ */
 export interface HostReport {
-  /** The slowest commit of the last ten seconds. */
+  /** The duration of the slowest write to the Raft log in the last ten seconds. */
   readonly commitWorstMs: number;
-  /** 99 % of the wake-ups of the last ten seconds were at most this late. */
+  /** The 99th percentile of the Raft thread's wake-up delay in the last ten seconds. */
   readonly latenessMs: number;
   readonly isDiskFull: boolean;
-  /** The hash of the applied state. Null: the member keeps none. */
+  /** The hash of the applied cluster state. Null if the member has none. */
   readonly stateHash: StateHash | null;
 }
 
-/** A member's status, and its age when it was sent. */
+/** A member's status, and its age at the time when it was sent. */
 export interface AgedStatus {
   readonly status: MemberStatus;
   readonly ageMs: number;
-  /** Null: the member sent none. */
+  /** Null if the member sent no report on its host. */
   readonly host: HostReport | null;
 }
 
-/** What the leader tells the others about a member. */
+/**
+ * One member's entry in the digest, which is the list of all members' statuses that the leader sends to the
+ * followers.
+ */
 export interface DigestEntry {
   readonly status: MemberStatus;
   readonly statusAgeMs: number;
+  /** The time since the leader's last contact with the member. */
   readonly heardAgeMs: number;
   readonly isConnected: boolean;
 }
 
-/** A status by its age alone: all statuses of this process from the number `since` up to `sequence` say the same. */
+/**
+ * Stands in for an unchanged status, and carries only its age. All statuses of the process `bootId` with the
+ * sequence numbers from `since` to `sequence` have the same content.
+ */
 export interface Repeat {
   readonly memberId: MemberId;
   readonly bootId: string;
@@ -43,12 +53,17 @@ export interface Repeat {
   readonly heardAgeMs: number;
 }
 
-/** What travels with a heartbeat in place of an unchanged digest, and with its answer in place of an unchanged status. */
+/**
+ * The ages of unchanged statuses. A heartbeat carries them instead of an unchanged digest, and its response
+ * carries them instead of an unchanged status.
+ */
 export interface Ages {
   readonly repeats: readonly Repeat[];
-  /** Null: of a leader. */
+  /** The sender's report on its host. Null if the sender is the leader. */
   readonly host: HostReport | null;
-  /** The sender was told the age of a status that it does not have, and needs all of it. */
+  /**
+   * True if the sender has received the age of a status that it does not have, and so needs the full status.
+   */
   readonly isLacking: boolean;
 }
 
@@ -64,7 +79,7 @@ const POSTGRES_KINDS: ReadonlySet<string> = new Set<PostgresStatus["kind"]>([
   "primary",
 ]);
 
-/** @throws {MalformedError} if it is not a status of `from`. */
+/** @throws {MalformedError} if `value` is not a status of the member `from`. */
 export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   const { status, ageMs, host } = record(value, "a status");
   const parsed = parseStatus(status);
@@ -72,7 +87,7 @@ export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   return { status: parsed, ageMs: duration(ageMs), host: (host ?? null) === null ? null : parseHost(host) };
 }
 
-/** @throws {MalformedError} if it is something else. */
+/** @throws {MalformedError} if `value` is not a valid `Ages`. */
 export function parseAges(value: unknown): Ages {
   const { repeats, host, isLacking } = record(value, "a list of ages");
   if (!Array.isArray(repeats)) throw new MalformedError("ages that are not a list");
@@ -103,7 +118,7 @@ function parseStateHash(value: Record<string, unknown>): StateHash {
   return { index: value["index"] as LogIndex, hash: text(value, "hash") };
 }
 
-/** @throws {MalformedError} if it is not a digest. */
+/** @throws {MalformedError} if `value` is not a digest. */
 export function parseDigest(value: unknown): readonly DigestEntry[] {
   if (!Array.isArray(value)) throw new MalformedError("a digest that is not a list");
   return value.map((item: unknown) => {
@@ -119,8 +134,9 @@ export function parseDigest(value: unknown): readonly DigestEntry[] {
 }
 
 /**
- * Checks the fields that the receiver's decisions depend on: the member, its incarnation, the order, the kind of PostgreSQL, the
- * pledges, and numbers that are compared. The rest is only shown to people.
+ * Validates the fields of a status on which the receiver's decisions depend: the member's id, its
+ * incarnation, the sequence number, the state of PostgreSQL, the pledges, and the numbers that are compared.
+ * The other fields are only displayed.
  */
 function parseStatus(value: unknown): MemberStatus {
   const status = record(value, "a status");

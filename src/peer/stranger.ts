@@ -1,6 +1,9 @@
 /**
- * A member of another cluster with a certificate of this one's CA: one of the two clusters was recovered from the other, or both from a
- * third. They exchange one line in each direction at most. TLS has proved who speaks, whichever side has dialled.
+ * The protocol for a *foreign member*: a member of another cluster whose certificate was signed by this
+ * cluster's CA. That happens if one of the two clusters was recovered from the other, or both from a third.
+ *
+ * Each side sends at most one line of JSON: a `Notice` of the recovery, and the `Verdict` on it. TLS has
+ * authenticated both sides, whichever side has dialed.
  */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { memberIdOf } from "../cluster/identity/common-name.ts";
@@ -19,7 +22,10 @@ const LINE_DEADLINE_MS = 2000;
 const NEWLINE = 0x0a;
 const VERDICTS: readonly Verdict[] = [...OBJECTIONS, "agrees", "stops"];
 
-/** Null: it is of this cluster, or its certificate is no member's. */
+/**
+ * Returns the foreign member that the socket's certificate names. Returns null if the certificate belongs to
+ * this cluster, or is not a member's.
+ */
 export function strangerAt(socket: SecureSocket, own: ClusterId): Stranger | null {
   const { subject } = socket.certificate;
   if (typeof subject?.O !== "string" || subject.O === own) return null;
@@ -31,7 +37,10 @@ export function writeLine(socket: SecureSocket, value: Notice | { readonly verdi
   socket.write(new TextEncoder().encode(`${JSON.stringify(value)}\n`));
 }
 
-/** Null: none came. Releases before 0.5.0 hang up, and a member with nothing to say is silent. */
+/**
+ * Reads one line of JSON, or returns null if no valid line arrives in time. Releases before 0.5.0 close the
+ * connection, and a member without a notice to send stays silent.
+ */
 export function readLine(socket: SecureSocket): Promise<unknown> {
   const { promise, resolve } = Promise.withResolvers<unknown>();
   const timer = setTimeout(() => resolve(null), LINE_DEADLINE_MS);

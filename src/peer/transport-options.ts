@@ -1,4 +1,4 @@
-/** What the connections between members are made with, and what they report. */
+/** The options and callbacks of `PeerTransport`, which manages the connections between members. */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Message } from "../raft/engine/message.ts";
@@ -8,19 +8,19 @@ import type { SecureSocket } from "./secure-socket.ts";
 import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
 import type { Stranger } from "./stranger.ts";
 
-/** The identity of this member, and its proof. */
+/** This member's identity, and the credentials that prove it. */
 export interface PeerIdentity extends PeerProof {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  /** 0 unless the group was recovered from one survivor. */
+  /** 0 unless the Raft group was recovered from one surviving member. */
   readonly recoveryEpoch: number;
 }
 
-/** The proof of a member's identity. */
+/** The certificates and the private key with which a member authenticates itself and its peers. */
 export interface PeerProof {
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** The cluster's CA. Members with a certificate of it may connect. */
+  /** The certificate of the cluster's CA. Only members with a certificate from this CA may connect. */
   readonly authorityPem: string;
 }
 
@@ -29,41 +29,65 @@ export interface TransportEvents {
   onStatus(from: MemberId, status: AgedStatus): void;
   onDigest(from: MemberId, digest: readonly DigestEntry[]): void;
   onAges?(from: MemberId, ages: Ages): void;
-  /** The connection to this member has closed, or a new one to this address has failed. */
+  /**
+   * Called when the outgoing connection to the member has closed, or an attempt to connect to `address` has
+   * failed.
+   */
   onMissed?(id: MemberId, address: string): void;
-  /** Returns the answer. If it rejects, the caller gets the message. */
+  /**
+   * Handles a member's call and returns the answer. If the promise rejects, the caller gets the error's
+   * message.
+   */
   onCall(from: MemberId, method: string, payload: unknown): Promise<unknown>;
-  /** The same on a bulk connection. Bytes are sent unchanged. */
+  /** Like `onCall`, for a call on a bulk connection. A `Uint8Array` is sent as raw bytes. */
   onBulkCall(from: MemberId, method: string, payload: unknown): Promise<unknown>;
-  /** Another member reports that this one was removed by the entry `index`. */
+  /**
+   * Called when another member reports that the Raft log entry `index` has removed this member from the
+   * cluster.
+   */
   onRemoved(from: MemberId, index: LogIndex): void;
-  /** As `isErased` of its hello. */
+  /** Called when a removed member reports that it has erased the cluster's secrets (`Hello.isErased`). */
   onErased?(from: MemberId): void;
-  /** Another member reports that this host is a copy, or has an old state of its disk. */
+  /**
+   * Called when another member reports that this host is a copy, or that its disk was restored from a
+   * snapshot.
+   */
   onOtherDisk(told: OtherDisk): void;
-  /** Any data has arrived from this member. */
+  /** Called whenever any data has arrived from the member. */
   onHeard(from: MemberId): void;
-  /** The member can be reached, or not any more. Called at once after a reset or a refused connection. */
+  /**
+   * Called when the member becomes reachable or unreachable. A reset or a refused connection is reported
+   * immediately.
+   */
   onConnected(id: MemberId, isConnected: boolean): void;
-  /** The member has closed its connection in order, as the kernel does for a process that ends. A firewall only resets or drops. */
+  /**
+   * Called when the member has closed its connection cleanly, as the kernel does for a process that exits. A
+   * firewall only resets connections or drops packets.
+   */
   onHungUp?(id: MemberId): void;
 }
 
 export interface TransportOptions {
   readonly identity: PeerIdentity;
-  /** host:port. */
+  /** The address to listen on, as host:port. */
   readonly listen: string;
   readonly log: Log;
   readonly events: TransportEvents;
   readonly limits?: Partial<ConnectionLimits>;
-  /** Absent: nobody is held to the disk that he had. */
+  /** If absent, copied hosts and restored disks are not detected. */
   readonly disk?: DiskFacts;
-  /** Takes over each socket with a member of another cluster. Absent: it is closed. */
+  /** Receives each socket whose peer is a member of another cluster. If absent, such sockets are closed. */
   readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
-  /** A silent connection stays open for at least so long. Absent: for some seconds. */
+  /**
+   * Returns the heartbeat timeout, for which a silent connection stays open at least. If absent, a silent
+   * connection is closed after a few seconds.
+   */
   readonly patienceMs?: () => number;
-  /** Idle connections are tested rarely then. Absent: never. */
+  /**
+   * Returns whether the Raft group is idle, in which case unused connections are pinged less often. If
+   * absent, the group is never considered idle.
+   */
   readonly isAtRest?: () => boolean;
-  /** Called about once a second. */
+  /** Called at each check of the connections, about once a second. */
   readonly onLook?: () => void;
 }

@@ -1,8 +1,10 @@
 /**
- * Connections between members: one outgoing connection to each other member, with TLS in both directions. The certificate identifies
- * the sender. Raft's messages are best effort. Invalid data closes its connection and nothing else.
+ * Manages the connections between members. Each member opens one connection to every other member, with
+ * mutual TLS, and the certificate identifies the sender. Raft's messages are sent best effort. Invalid data
+ * closes the connection that carried it, and affects nothing else.
  *
- * A silent member is dialed again beside its connection. Whichever answers first is used, and the member counts as connected throughout.
+ * If a member is silent, a second connection is dialed while the first stays open. Whichever connection
+ * answers first is used, and the member is reported as connected throughout.
  */
 
 import type { LogIndex, MemberId } from "../base/ids.ts";
@@ -46,9 +48,12 @@ import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
 import { strangerAt } from "./stranger.ts";
 import type { PeerProof, TransportOptions } from "./transport-options.ts";
 
-/** A connection for the bytes of a snapshot, so that nothing else waits behind them. */
+/** A separate connection for the bytes of a snapshot, so that no other traffic waits behind them. */
 export interface BulkConnection {
-  /** Rejects with a `PeerError`. Resolves with bytes if the other side answered with bytes. */
+  /**
+   * Calls a method of the peer. Resolves with a `Uint8Array` if the peer answered with raw bytes. Rejects
+   * with a `PeerError`.
+   */
   call(method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
   close(): void;
 }
@@ -56,19 +61,22 @@ export interface BulkConnection {
 const REDIAL_MS_MAX = 500;
 const DIAL_DEADLINE_MS = 2000;
 const HANDSHAKES = { deadlineMs: DIAL_DEADLINE_MS, countMax: 128 };
-/** A member that has said nothing for so long after a message of Raft is pinged. */
+/** A member is pinged if nothing has arrived from it for this long after a Raft message was sent to it. */
 const UNANSWERED_MS = 400;
-/** Then it is dialed after this time. */
+/** A second connection is dialed if a ping is not answered within this time. */
 const PONG_MS = 200;
-/** How long a removed member has to read the message. */
+/** The time limit for a removed member to receive the notice of its removal. */
 const REMOVED_DEADLINE_MS = 1000;
-/** The call that tells a member that it was removed. */
+/** The call that notifies a member that it was removed from the cluster. */
 const REMOVED_METHOD = "peer.removed";
 
-/** Only these can wait. A delayed vote costs an election. */
+/**
+ * The only Raft messages that may wait in a queue. All others are urgent, because a delayed vote costs an
+ * election.
+ */
 const ORDINARY: ReadonlySet<Message["type"]> = new Set(["append", "append-response"]);
 
-/** On an outgoing bulk connection only answers arrive. */
+/** The callbacks of an outgoing bulk connection, on which only answers may arrive. */
 const BULK_EVENTS: Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> = {
   onFrame: (_, { kind }) => {
     throw new MalformedError(`a ${kind} on a bulk connection`);
@@ -85,17 +93,24 @@ export class PeerTransport implements Transport {
   #proof: PeerProof;
   readonly #links = new Map<MemberId, Link>();
   readonly #incoming = new Map<MemberId, Connection>();
-  /** Connections on which others download snapshots: one per member. */
+  /** The connections on which other members download snapshots, at most one per member. */
   readonly #incomingBulk = new Map<MemberId, Connection>();
-  /** Incoming connections whose sender may not be the member that it claims to be. Their frames are dropped. */
+  /**
+   * The connections whose peer may be a copied host or a restored disk (`other-disk.ts`). Their frames are
+   * dropped.
+   */
   readonly #doubted = new Set<Connection>();
-  /** All incoming connections that are open, and outgoing ones that were replaced. */
+  /**
+   * The open connections that no `Link` holds: all incoming connections, and outgoing connections that were
+   * replaced.
+   */
   readonly #unlinked = new Set<Connection>();
+  /** For each outgoing bulk connection or attempt, the function that closes it. */
   readonly #openBulk = new Set<() => void>();
   readonly #complaints = new LogLimiter();
   #removed: ReadonlyMap<MemberId, LogIndex> = new Map();
   #server: SecureListener | null = null;
-  /** The bound port. Null before `listen()`. */
+  /** The port on which the transport listens. Null before `listen()`. */
   #port: number | null = null;
   #lookTimer: LookTimer | null = null;
   #looks = 0;
@@ -111,7 +126,7 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Starts to accept other members. Resolves with the port.
+   * Starts to accept connections from other members. Resolves with the port.
    *
    * @throws if the address is invalid or in use.
    */
@@ -135,19 +150,20 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Uses another certificate for all new connections, in both directions. Existing ones continue, because a certificate is checked only
-   * at the start.
+   * Uses another certificate for all new connections, in both directions. Established connections continue,
+   * because a certificate is checked only in the handshake.
    */
   renew(proof: PeerProof): void {
     this.#proof = proof;
     if (this.#port === null || this.#isClosed) return;
-    // A listener keeps its certificate. Closing it frees the port at once.
+    // A listener's certificate cannot be changed, so the listener is replaced. Stopping it frees the port
+    // immediately.
     this.#server?.stop();
     this.#server = null;
     this.#reopen();
   }
 
-  /** If the port cannot be opened again at once, each look tries it. */
+  /** Listens again on the same port. If that fails, each periodic check tries again. */
   #reopen(): void {
     const address = parseAddress(this.#options.listen);
     if (!address.ok || this.#port === null) return;
@@ -166,7 +182,10 @@ export class PeerTransport implements Transport {
     });
   }
 
-  /** Sets the members to stay connected with. Connections to all others are closed, unless one is met where another is expected. */
+  /**
+   * Sets the members to stay connected with. Connections to all other members are closed, except to a member
+   * that was discovered at the address of one of `peers`.
+   */
   setPeers(peers: readonly PeerAddress[]): void {
     if (this.#isClosed) return;
     const wanted = new Map(peers.map((peer) => [peer.id, peer]));
@@ -185,7 +204,8 @@ export class PeerTransport implements Transport {
       }
       link.peer = peer;
       const isElsewhere = link.address !== peer.address && link.address !== peer.formerAddress;
-      // A connection that works stays: while this member catches up, it learns addresses that others have left long ago.
+      // A working connection is never replaced because of a new address. While this member catches up on the
+      // Raft log, it applies addresses that the others gave up long ago.
       if (isElsewhere && link.outgoing === null) {
         link.address = peer.address;
         link.redialMs = REDIAL_MS_MIN;
@@ -194,7 +214,9 @@ export class PeerTransport implements Transport {
     }
   }
 
-  /** @param ages only for a member that `takesAges`. */
+  /**
+   * @param ages status ages to send with the message. Allowed only if `takesAges` is true for the receiver.
+   */
   send(message: Message, ages: Ages | null = null): void {
     this.#route(message.to)?.sendRaft(encodeMessage(message), !ORDINARY.has(message.type), ages);
     const link = this.#links.get(message.to);
@@ -208,7 +230,7 @@ export class PeerTransport implements Transport {
     return this.#route(id)?.hello?.takesAges === true;
   }
 
-  /** Call it when the thread is awake anyway. */
+  /** Checks the connections if a check is due. Call this when the thread is awake anyway. */
   lookIfDue(): void {
     this.#lookTimer?.offer();
   }
@@ -228,13 +250,15 @@ export class PeerTransport implements Transport {
     return Promise.reject(new PeerError("unreachable", "there is currently no connection to that member"));
   }
 
-  /** Calls everybody that this member is connected with, and rejects if nobody does what is asked. */
+  /**
+   * Calls all connected members, and resolves with the first successful answer. Rejects if no call succeeds.
+   */
   callAll(method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
     const connected = [...this.#links.values()].filter(({ isConnected }) => isConnected);
     return Promise.any(connected.map(({ id }) => this.call(id, method, payload, deadlineMs)));
   }
 
-  /** Opens a separate connection to a member. Rejects with a `PeerError`, after two seconds at the latest. */
+  /** Opens a bulk connection to a member. If that fails, rejects with a `PeerError` within two seconds. */
   openBulk(to: MemberId): Promise<BulkConnection> {
     const link = this.#links.get(to);
     if (link === undefined || this.#isClosed) {
@@ -268,8 +292,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Sets the removed members, and the entry that removed each. They are told at once if they are connected, otherwise when they
-   * connect.
+   * Sets the removed members, each with the Raft log index that is reported to it for its removal. A removed
+   * member is notified immediately if it is connected, and otherwise when it next connects.
    */
   setRemoved(removed: ReadonlyMap<MemberId, LogIndex>): void {
     const before = this.#removed;
@@ -285,7 +309,7 @@ export class PeerTransport implements Transport {
     return this.#links.get(id)?.isConnected ?? false;
   }
 
-  /** Closes everything. No callback is called afterwards. */
+  /** Closes the listener and all connections. No callback is called afterwards. */
   close(): void {
     this.#isClosed = true;
     this.#lookTimer?.stop();
@@ -301,7 +325,10 @@ export class PeerTransport implements Transport {
     return { cert: certificatePem, key: privateKeyPem, ca: authorityPem };
   }
 
-  /** The connection to use: an incoming one if the other member can reach this one, but not the other way round. */
+  /**
+   * Returns the connection on which to send to a member. That is the outgoing connection, or the incoming one
+   * if only the other member can connect.
+   */
   #route(to: MemberId): Connection | null {
     const outgoing = this.#links.get(to)?.outgoing;
     if (outgoing?.isOpen === true) return outgoing;
@@ -337,7 +364,8 @@ export class PeerTransport implements Transport {
     };
     const connection = new Connection(socket, who.value, this.#greeting("raft"), events, this.#limits);
     this.#unlinked.add(connection);
-    // Neither a member that hangs nor somebody with a stolen certificate may collect silent connections.
+    // The hello has a deadline, so that neither a hanging member nor the holder of a stolen certificate can
+    // accumulate silent connections.
     const timer = setTimeout(() => connection.close("no hello in time"), DIAL_DEADLINE_MS);
   }
 
@@ -361,13 +389,22 @@ export class PeerTransport implements Transport {
     older?.close(null);
     if (purpose === "bulk") return;
     const link = this.#links.get(peerId);
-    // The member is alive, so the next attempt need not wait.
+    // The member is evidently running, so the next connection attempt need not wait.
     if (link !== undefined && needsDial(link)) this.#dialNow(link);
-    // What has held up its connection may hold up this member's, too.
+    // The member has replaced its connection. Whatever stalled the old one may have stalled the outgoing
+    // connection too.
     else if (link !== undefined && older !== undefined) this.#probe(link);
   }
 
-  /** @returns true where the one that opened a connection must not be let in, or not yet. */
+  /**
+   * Checks whether a new incoming connection comes from a restored disk or a copied host:
+   * 1. If the peer's Raft log is shorter than it is known to have been, the peer is refused.
+   * 2. If another process of the same member is already connected, that process is asked whether it is alive.
+   *    If it answers, the new peer is a copy, and is refused. Otherwise the member has restarted, and the new
+   *    connection is admitted.
+   *
+   * @returns true if the connection must not be admitted, or not yet.
+   */
   #doubt(newcomer: Connection): boolean {
     const { peerId, hello } = newcomer;
     const less = setBack(newcomer, this.#options.disk);
@@ -430,7 +467,7 @@ export class PeerTransport implements Transport {
     this.#dial(link);
   }
 
-  /** Dials beside the outgoing connection, unless that answers a ping. */
+  /** Pings the outgoing connection, and dials a second connection if no answer arrives in time. */
   #probe(link: Link): void {
     if (link.outgoing === null || link.dialing !== null || link.redialTimer !== null) return;
     link.outgoing.ping();
@@ -476,7 +513,8 @@ export class PeerTransport implements Transport {
             tellOtherDisk(opened, less);
             return;
           }
-          // The other side closes it. If this side did, the other could take that for the end of this member.
+          // Closing the replaced connection is up to the peer. If this side closed it, the peer could
+          // conclude that this member's process has exited.
           if (link.outgoing !== null) this.#unlinked.add(link.outgoing);
           link.outgoing = opened;
           link.address = address;
@@ -504,8 +542,9 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * While this member was away, another one may have taken the place of the one that it looks for. That one may lead, and knows what this
-   * member has missed, but not always where it is now.
+   * Connects to an unknown member that has answered at another member's address. While this member was down,
+   * the unknown member may have replaced the expected one. It may be the leader, and has the log entries that
+   * this member has missed, but may not know this member's current address.
    */
   #meet(id: MemberId, address: string): void {
     if (this.#isClosed || id === this.#hello.memberId || this.#links.has(id) || this.#removed.has(id)) return;
@@ -533,7 +572,10 @@ export class PeerTransport implements Transport {
     return { ...this.#hello, purpose, ...facts, takesAges: true };
   }
 
-  /** The member cannot be reached: report that at once, and try again, soon at first. The time that an attempt took counts as pause. */
+  /**
+   * Reports immediately that the member is unreachable, and schedules the next attempt with exponential
+   * backoff. The duration of the failed attempt is subtracted from the delay.
+   */
   #lost(link: Link, spentMs: number): void {
     if (!this.#isCurrent(link)) return;
     this.#tell(link);
@@ -569,7 +611,7 @@ export class PeerTransport implements Transport {
       onHeard: (connection) => {
         const { peerId } = connection;
         if (this.#doubted.has(connection)) return;
-        // Data of a snapshot says nothing about the member's Raft engine.
+        // Traffic on a bulk connection is no evidence that the member's Raft engine is working.
         if (this.#incomingBulk.get(peerId) === connection) return;
         const link = this.#links.get(peerId);
         if (link !== undefined) link.unansweredSinceMs = null;
@@ -605,6 +647,7 @@ export class PeerTransport implements Transport {
     return Promise.resolve(null);
   }
 
+  /** Calls `onConnected` if the member's reachability has changed since the last report. */
   #tell(link: Link): void {
     const isConnected =
       this.#links.get(link.id) === link && link.outgoing?.isOpen === true && !link.isDoubtful;

@@ -18,41 +18,50 @@ export interface NodeOptions {
   readonly id: MemberId;
   readonly store: LogStore;
   readonly transport: Transport;
-  /** Each member needs its own seed. */
+  /** The source of the random election timeouts. Each member needs a different seed. */
   readonly random: Random;
   readonly timing: Timing;
   readonly limits?: Partial<EngineLimits>;
   /**
-   * The answers of the state machine, in order and on disk. The callback may call `propose` and similar methods, and
-   * `receive`.
+   * Receives the state machine's replies, in log order, after their transaction is written. The callback may
+   * call `receive`, `propose` and similar methods.
    */
   readonly onApplied: (applied: readonly Applied[]) => void;
-  /** Reads that were confirmed, or have failed. A confirmed read waits until `index` is applied. */
+  /**
+   * Receives the reads that were confirmed or have failed. The caller must delay a confirmed read until the
+   * read's `index` is applied.
+   */
   readonly onReads: (reads: readonly ReadState[]) => void;
   /**
-   * Leader: this follower needs a snapshot. Call `reportSnapshot` when the transfer has ended, successfully or not.
+   * Is called on the leader when the follower `to` needs a snapshot. Call `reportSnapshot` when the transfer
+   * has finished or failed.
    */
   readonly onSnapshotNeeded: (to: MemberId) => void;
-  /** At the end of `process()`, if role, term, leader, an index, the configuration or readiness changed. */
+  /**
+   * Is called at the end of `process()` if the role, term, leader, commit index, applied index,
+   * configuration, readiness or `isTransferring` has changed.
+   */
   readonly onStatus: (status: NodeStatus) => void;
 }
 
 /**
- * Drives an engine: it writes the engine's decisions to disk, then sends messages, then reports. Only a leader's
- * appends and heartbeats are sent before its own disk has written.
+ * The driver of a Raft engine. It writes the engine's decisions to disk, then sends messages, and then calls
+ * its callbacks. Only a leader's appends and heartbeats are sent before the leader's own write is complete.
  *
- * `tick`, `receive`, `propose` and the other methods only inform the engine. The owner calls `process()` once per
- * turn of its event loop, so that everything of that turn shares one transaction.
+ * `tick`, `receive`, `propose` and the other methods only inform the engine. The owner calls `process()` once
+ * per iteration of its event loop, so that all events of that iteration share one transaction.
  *
- * An accepted proposal can still be lost with the leadership. Keep its `EntryId`, and compare it with what is
- * applied:
+ * An accepted proposal can still be lost if the leader changes. To learn its outcome, keep its `EntryId` and
+ * compare it with what is applied:
  *
- * - an `Applied` with the same index *and* term: it took effect, and this is the answer;
- * - an `Applied` with the same index and another term, or `status().appliedIndex` at or beyond the index without any
- *   `Applied` of that index and term (Raft's own entries have none): it is lost for good. `onApplied` comes before
- *   `onStatus`, so in `onStatus` every answer has been reported;
- * - neither yet, or a snapshot has covered the index (`status().floorIndex` is at or beyond it, without an answer):
- *   unknown.
+ * - The proposal took effect if there is an `Applied` with the same index *and* term. That `Applied` has the
+ *   reply.
+ * - The proposal is lost for good if there is an `Applied` with the same index and another term. It is also
+ *   lost if `status().appliedIndex` has reached the index without any `Applied` of that index and term, since
+ *   Raft's own entries have no `Applied`. `onApplied` is called before `onStatus`, so in `onStatus` every
+ *   reply has been reported.
+ * - The outcome is unknown if neither has happened yet, or if a snapshot has covered the index
+ *   (`status().floorIndex` has reached the index without a reply).
  */
 export class RaftNode {
   readonly #options: NodeOptions;
@@ -61,7 +70,10 @@ export class RaftNode {
   #reported: NodeStatus;
   #phase: "idle" | "processing" | "broken" = "idle";
 
-  /** Reads the store. It sends and reports nothing before the first `process()`. */
+  /**
+   * Loads Raft's state from the store. Nothing is sent, and no callback is called, before the first
+   * `process()`.
+   */
   constructor(options: NodeOptions) {
     this.#options = options;
     const { id, store, timing, random } = options;
@@ -78,15 +90,17 @@ export class RaftNode {
   }
 
   /**
-   * One tick, or as many as `ticks`. After a long pause, deliver messages that wait in the sockets first, then tick once.
+   * Advances Raft's time by `ticks`. After a long pause of the process, first deliver the messages that are
+   * waiting in the sockets, and then tick once.
    *
-   * @param trueTicks the ticks that really passed: a leader's authority ends with them.
+   * @param trueTicks the ticks that really passed. A leader's quorum check counts all of them, so a leader
+   * steps down after a long pause.
    */
   tick(trueTicks = 1, ticks = 1): void {
     this.#engine.tick(trueTicks, ticks);
   }
 
-  /** Until a leader's next heartbeat is due. Null: this member does not lead. */
+  /** The ticks until the leader's next heartbeat is due. Null if this member is not the leader. */
   get ticksUntilBeat(): number | null {
     return this.#engine.ticksUntilBeat;
   }
@@ -96,59 +110,66 @@ export class RaftNode {
   }
 
   /**
-   * A complete, verified snapshot has arrived. After the next `process()` its contents are on disk, or were not
-   * needed. In both cases the caller may delete its copy.
+   * Handles a snapshot that has arrived completely and is verified. After the next `process()` the snapshot's
+   * contents are on disk, or were not needed. In both cases the caller may delete its copy.
    */
   receiveSnapshot(message: Extract<Message, { type: "snapshot" }>, content: unknown): void {
     this.#engine.stepSnapshot(message, content);
   }
 
-  /** One command per item. All of them are accepted, or none. */
+  /** Proposes one command for each item of `data`. Either all commands are accepted, or none. */
   propose(data: readonly Uint8Array[]): ProposeAnswer {
     return this.#engine.propose(data);
   }
 
   /**
-   * Leader only: sets the voters and the learners. If more than one voter changes, the configuration is joint
-   * meanwhile.
+   * Sets the voters and the learners. Only the leader can do so. If more than one voter changes, the group
+   * passes through a joint configuration.
    */
   changeConfig(target: ConfigTarget): ConfigAnswer {
     return this.#engine.changeConfig(target);
   }
 
   /**
-   * Leader only: which index must be applied for a read that begins now? `onReads` answers within an election
-   * timeout.
+   * Asks which index must be applied before a linearizable read that starts now may be answered. Only the
+   * leader can do so. `onReads` delivers the result when a quorum has confirmed the leadership or the leader
+   * has stepped down, normally within an election timeout.
    *
-   * @param id of this attempt; never use it again.
+   * @param id the id of this attempt, which must never be used again.
    */
   readIndex(id: ReadId): ReadAnswer {
     return this.#engine.readIndex(id);
   }
 
-  /** @param to null: the voter with the most complete log. */
+  /**
+   * Starts to transfer the leadership.
+   * @param to the target, or null for the responsive voter with the most complete log.
+   */
   transferLeadership(to: MemberId | null): TransferAnswer {
     return this.#engine.transferLeadership(to);
   }
 
-  /** The transfer of this follower's snapshot has ended, successfully or not. */
+  /** Reports that the transfer of a snapshot to the follower `id` has finished or failed. */
   reportSnapshot(id: MemberId): void {
     this.#engine.reportSnapshot(id);
   }
 
-  /** The connection to this member broke. */
+  /** Reports that the connection to the member `id` broke. */
   reportUnreachable(id: MemberId): void {
     this.#engine.reportUnreachable(id);
   }
 
-  /** This member's process has ended, by proof. If it led, an election begins without a timeout. */
+  /**
+   * Reports proof that the process of the member `id` has exited. If that member was the leader, an election
+   * starts without waiting for the election timeout.
+   */
   reportGone(id: MemberId): void {
     this.#engine.reportGone(id);
   }
 
   /**
-   * Removes applied entries except the last `trailingEntries`. `process()` does this automatically now and then. Call
-   * it only between two calls of `process()`.
+   * Removes the applied entries from the log, except the last `trailingEntries`. `process()` also compacts
+   * automatically when the log has grown. Do not call this method while `process()` is running.
    */
   compact(trailingEntries: number): void {
     assert(this.#phase === "idle", "the log is compacted between two turns");
@@ -156,8 +177,8 @@ export class RaftNode {
   }
 
   /**
-   * Call it at the start of a member: an only voter need not wait for an election timeout. Otherwise it has no
-   * effect.
+   * Lets the only voter of a group elect itself without waiting for an election timeout. Call it when the
+   * member starts. It has no effect in a group with other voters.
    */
   campaign(): void {
     this.#engine.campaign();
@@ -168,14 +189,14 @@ export class RaftNode {
   }
 
   /**
-   * Writes, sends and reports until there is nothing left to do.
+   * Writes to disk, sends messages and calls the callbacks until the engine has no more work.
    *
-   * @throws errors of the store. The node is broken then, and each later call fails: the process must end, because
-   *   nobody knows what is on disk.
+   * @throws any error of the store. After an error each later call fails too, and the process must exit,
+   * because nobody knows what is on disk.
    */
   process(): void {
     assert(this.#phase !== "broken", "a member whose disk failed does not go on");
-    // Called by a callback of this method: the outer call continues.
+    // A callback has called this method again. The outer call is still running, and does the work.
     if (this.#phase === "processing") return;
     this.#phase = "processing";
     try {
@@ -192,11 +213,13 @@ export class RaftNode {
 
   #carryOut({ urgent, snapshot, entries, hard, committed, mustSync, ...rest }: Ready): void {
     const { store, transport, onApplied, onReads, onSnapshotNeeded } = this.#options;
-    // A commit index need not wait for the disk, but messages that other members wait for go first.
+    // While this batch applies entries, an empty append only announces the new commit index. Such an append
+    // need not wait for the disk, but it is sent after the messages and replies that other members are
+    // waiting for.
     const isNews = (message: Message): boolean =>
       committed.length > 0 && message.type === "append" && message.entries.length === 0;
     for (const message of urgent) if (!isNews(message)) transport.send(message);
-    // Heartbeats change nothing on disk, so they must not wait for it.
+    // A batch with only heartbeats changes nothing on disk, so it must not wait for a transaction.
     const needsDisk = snapshot !== null || entries.length > 0 || hard !== null || committed.length > 0;
     const applied = needsDisk ? store.commit({ snapshot, entries, hard, committed, mustSync }) : [];
     this.#engine.persisted();
@@ -228,8 +251,9 @@ export class RaftNode {
 }
 
 /**
- * The log of a new group with one member: the configuration and the first command. Store it in one transaction with
- * the hard state `{term: 1, vote: null, commit: 0}` before you create the node, and then call `campaign()`.
+ * Returns the first two log entries of a new group with one member: the configuration and the first command.
+ * Store them in one transaction with the hard state `{term: 1, vote: null, commit: 0}` before you create the
+ * `RaftNode`, and then call `campaign()`.
  */
 export function bootstrapEntries(id: MemberId, command: Uint8Array): readonly Entry[] {
   const term = 1 as Term;
@@ -251,7 +275,8 @@ function isSameStatus(a: NodeStatus, b: NodeStatus): boolean {
     a.leaderId === b.leaderId &&
     a.commitIndex === b.commitIndex &&
     a.appliedIndex === b.appliedIndex &&
-    // The engine creates a new configuration object only when it reads one from an entry.
+    // Comparing by identity is enough, because the engine creates a new configuration object only when it
+    // reads one from an entry.
     a.config === b.config &&
     a.isConfigPending === b.isConfigPending &&
     a.isReady === b.isReady &&

@@ -1,49 +1,64 @@
+/** The interfaces through which Raft uses the disk and the network. */
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Entry, EntryId, HardState, Message, PlacedConfig, SnapshotMeta } from "./engine/message.ts";
 
-/** What a log store has on disk at start. */
+/** Raft's state as a log store has it on disk when the member starts. */
 export interface StoredRaft {
   readonly hard: HardState;
-  /** Everything up to here was compacted away (index 0: nothing was). */
+  /**
+   * The last entry that was compacted away. The log starts after this entry. Its index is 0 if nothing was
+   * compacted.
+   */
   readonly floor: EntryId;
-  /** The configuration at the floor. Null if none was ever stored. */
+  /** The configuration that was in effect at the floor. Null if none was ever stored. */
   readonly floorConfig: PlacedConfig | null;
-  /** Every configuration above the floor, committed or not, ascending. */
+  /** Every configuration in the log above the floor, committed or not, in ascending order. */
   readonly configs: readonly PlacedConfig[];
   readonly last: EntryId;
-  /** The applied index. The state machine's changes and this number are stored in one transaction. */
+  /** The applied index. It is stored in the same transaction as the state machine's changes. */
   readonly applied: LogIndex;
   /**
-   * A joining member may not campaign before this index is committed, because it replays old configurations. 0: it
-   * may at once.
+   * A joining member may not campaign before this index is committed, because until then it replays old
+   * configurations. With 0, the member may campaign at once.
    */
   readonly promotableFrom: LogIndex;
 }
 
 /**
- * What Raft needs from a disk. `store/` implements it with SQLite, the simulator with an array that loses what was
- * not synced. All calls are synchronous, and come only from the Raft worker.
+ * The storage that Raft needs. `store/` implements it with SQLite, and the simulator with an array that loses
+ * whatever was not synced. All calls are synchronous, and in a running member they come only from the Raft
+ * worker thread.
  */
 export interface LogStore {
   load(): StoredRaft;
   /**
-   * Entries from `first` on, at most `countMax` and about `bytesMax` (always at least one). Fewer only at the end.
+   * Returns entries from `first` on: at most `countMax` entries and about `bytesMax` bytes, but always at
+   * least one entry. The result stays short of both limits only at the end of the log.
    */
   read(first: LogIndex, countMax: number, bytesMax: number): readonly Entry[];
-  /** Null for an index that is not in the log. The floor's term is known. */
+  /**
+   * Returns the term of the entry at `index`, or null if the index is not in the log. The term of the floor
+   * is known too.
+   */
   termAt(index: LogIndex): Term | null;
   /**
-   * One transaction: installs the snapshot, removes entries that conflict from `entries[0].index` on, appends, stores
-   * the hard state, gives `committed` to the state machine, and stores the applied index. It is on disk on return if
-   * the batch says `mustSync`; otherwise at the latest with the next batch that does.
+   * Stores a batch in one transaction:
+   * 1. Installs the snapshot.
+   * 2. Removes the conflicting entries from `entries[0].index` on, and appends the new entries.
+   * 3. Stores the hard state.
+   * 4. Applies `committed` to the state machine, and stores the applied index.
    *
-   * @returns the answers of the state machine, one per committed *command* entry, in order.
-   * @throws on any error of the disk. The caller must end the process, and nothing may be retried (ATC'20, "Can
-   *   applications recover from fsync failures?").
+   * If the batch has `mustSync`, it is durable on return. Otherwise it is durable at the latest with the next
+   * batch that has `mustSync`.
+   *
+   * @returns the state machine's replies, one for each committed *command* entry, in order.
+   * @throws on any disk error. The caller must then exit the process, and must not retry (ATC'20, "Can
+   * applications recover from fsync failures?").
    */
   commit(batch: StoreBatch): readonly Applied[];
   /**
-   * One transaction: removes applied entries up to `upTo`, and keeps the configuration at the new floor.
+   * Removes the applied entries up to `upTo` in one transaction, and stores the configuration that was in
+   * effect at the new floor.
    *
    * @returns the new floor.
    */
@@ -51,16 +66,20 @@ export interface LogStore {
 }
 
 export interface StoreBatch {
-  /** Replaces the state machine and the whole log, before anything else of this batch. */
+  /**
+   * A snapshot that replaces the state machine and the whole log, before the rest of this batch is stored.
+   * Null if there is none.
+   */
   readonly snapshot: StagedSnapshot | null;
   readonly entries: readonly Entry[];
-  /** Null: unchanged. */
+  /** The term, vote and commit index to store. Null if they have not changed. */
   readonly hard: HardState | null;
-  /** Committed entries that are on disk, or are written by this batch. */
+  /** The committed entries to apply. They are on disk already, or are written by this batch. */
   readonly committed: readonly Entry[];
   /**
-   * False: a power failure may undo this batch. It contains only what was committed and applied, which the log and
-   * the other members know too, and never a vote or an entry.
+   * Whether the batch must be synced. If false, a power failure may undo the batch. Such a batch never
+   * contains a vote or a new entry. It only records what was committed and applied, which can be recovered
+   * from the log and the other members.
    */
   readonly mustSync: boolean;
 }
@@ -68,18 +87,19 @@ export interface StoreBatch {
 /** A snapshot that has arrived completely. */
 export interface StagedSnapshot {
   readonly meta: SnapshotMeta;
-  /** The store's own form of the contents. Only the store reads it. */
+  /** The snapshot's contents, in a form that only the store interprets. */
   readonly content: unknown;
 }
 
+/** The result of applying one committed command entry. */
 export interface Applied {
   readonly index: LogIndex;
   readonly term: Term;
-  /** The state machine's answer, as JSON. */
+  /** The state machine's reply, as a JSON value. */
   readonly reply: unknown;
 }
 
-/** What Raft needs from the network. Messages can be lost or reordered. Calls never block and never throw. */
+/** The network that Raft needs. Messages can be lost or reordered. Calls never block and never throw. */
 export interface Transport {
   send(message: Message): void;
 }

@@ -1,15 +1,19 @@
-/** The hash chain over the log: each row's hash includes the previous one, so any damage is found at start. */
+/**
+ * The hash chain over the Raft log. Each row's hash includes the previous row's hash, so any damage to the
+ * log is found when the member starts.
+ */
 import type { Entry } from "../raft/engine/message.ts";
 
-/** The start of the chain of a log that was never compacted. */
+/** The hash that precedes the first entry of a log that was never compacted. */
 export const CHAIN_START: Uint8Array = new Uint8Array(32);
 
-// Reused, because creating a hasher takes longer than hashing a small entry. `digest` resets it.
+// One hasher is reused, because creating a hasher takes longer than hashing a small entry. `digest` resets
+// the hasher.
 const hasher = new Bun.CryptoHasher("sha256");
 const head = new DataView(new ArrayBuffer(16));
 const headBytes = new Uint8Array(head.buffer);
 
-/** The hash of `entry` after a row with the hash `previous`. */
+/** Returns the chain hash of `entry`, given the chain hash `previous` of the row before it. */
 export function chainHash(previous: Uint8Array, entry: Entry): Uint8Array {
   head.setFloat64(0, entry.index);
   head.setFloat64(8, entry.term);

@@ -1,15 +1,24 @@
-/** The answer of the state machine to a committed entry of the kind `command`: the `reply` of `Applied`. Equal on every member. */
+/**
+ * The state machine's reply to a committed entry of the kind `command`, which Raft delivers as
+ * `Applied.reply`. Every member computes the same reply.
+ */
 import type { Outcome } from "../cluster/command.ts";
 import type { Applied } from "../raft/ports.ts";
 
-/** The session of a command, and the number that the client gave it. */
+/**
+ * The client session in which a command was proposed, and the sequence number that the client gave the
+ * command.
+ */
 export interface SessionUse {
   readonly client: string;
   readonly sequence: number;
 }
 
 export type CommandReply =
-  /** The rules decided about the command: now, or earlier if `isRepeat` is set. A repeated command changes nothing. */
+  /**
+   * The command has an outcome. The outcome was decided by this entry, or by an earlier entry if `isRepeat`
+   * is set. A repeated command changes nothing.
+   */
   | {
       readonly kind: "applied";
       readonly commandId: string;
@@ -18,21 +27,33 @@ export type CommandReply =
       /** Null if the command came without a session. */
       readonly session: SessionUse | null;
     }
-  /** From the next entry on the client can use the session. Opening an open one again (`isRepeat`) changes nothing. */
+  /**
+   * The session is open, and the client can use it from the next entry on. Opening a session that is already
+   * open (`isRepeat`) preserves the session's replies.
+   */
   | { readonly kind: "session-opened"; readonly client: string; readonly isRepeat: boolean }
-  /** The command was not applied now. Whether it was applied earlier is not known any more. */
+  /**
+   * The command was refused because of its session, and this entry did not apply it. `SessionRefusal`
+   * explains whether an earlier attempt may have been applied.
+   */
   | ({ readonly kind: SessionRefusal; readonly commandId: string } & SessionUse);
 
 /**
- * - `session-unknown`: never opened, or dropped because 256 others were used since. Open a new one. Whether an earlier attempt at this
- *   command was applied is unknown; for a while its command id may tell.
- * - `sequence-acknowledged`: the client has acknowledged this answer, and it was dropped. This is a late duplicate.
- * - `session-full`: the client has too many unacknowledged answers. Acknowledge some, then propose again with the same number: nothing
- *   was applied under it.
+ * The reasons for which a command is refused because of its session:
+ * - `session-unknown`: The session was never opened, or was dropped because 256 other sessions were used
+ *   since. The client must open a new session. Whether an earlier attempt at the command was applied is
+ *   unknown, although for a while the command's id can reveal it.
+ * - `sequence-acknowledged`: The command is a late duplicate. The client has already acknowledged its reply,
+ *   so the reply was dropped.
+ * - `session-full`: The client has too many unacknowledged replies. It must acknowledge some, and then
+ *   propose again with the same sequence number, under which nothing was applied.
  */
 export type SessionRefusal = "session-unknown" | "sequence-acknowledged" | "session-full";
 
-/** The `CommandReply` of an `Applied`. This store never answers commands with anything else. */
+/**
+ * Returns the reply of an `Applied` as a `CommandReply`. The cast is safe because this store replies to
+ * commands with nothing else.
+ */
 export function commandReply(applied: Applied): CommandReply {
   return applied.reply as CommandReply;
 }

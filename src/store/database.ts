@@ -1,4 +1,7 @@
-/** Opens the member's SQLite file for one process, with settings that make commits durable. */
+/**
+ * Opens the member's SQLite file for the exclusive use of one process, with settings that make commits
+ * durable. In this file, "WAL" means SQLite's write-ahead log, not PostgreSQL's.
+ */
 
 import { Database } from "bun:sqlite";
 import { chmodSync, closeSync, existsSync, mkdirSync, openSync } from "node:fs";
@@ -20,35 +23,43 @@ export interface StoreDatabase {
   readonly path: string;
   readonly raw: Database;
   readonly drizzle: Drizzle;
-  /** For values that must not be readable with the file alone. */
+  /** Encrypts the values that must not be readable by somebody who has only the database file. */
   readonly cipher: RowCipher;
-  /** The file with its key. */
+  /** The path of the file that holds the cipher's key. */
   readonly keyPath: string;
-  /** Closes the file and releases its lock at once. */
+  /** Closes the database file, and releases its lock at once. */
   close(): void;
 }
 
-/** Older ones can corrupt a WAL when it is reset (sqlite.org/wal.html, "The WAL-reset bug"). */
+/**
+ * The oldest SQLite version that is accepted. Older versions can corrupt a WAL when it is reset
+ * (sqlite.org/wal.html, "The WAL-reset bug").
+ */
 const SQLITE_OLDEST = [3, 51, 3] as const;
 
-/** When the WAL has this many pages, it is copied into the database. */
+/** The number of pages in SQLite's WAL at which a checkpoint copies them into the database file. */
 const CHECKPOINT_PAGES = 1000;
 
-/** The largest size of the WAL file after a checkpoint, in bytes. */
+/** The size in bytes to which SQLite truncates a larger WAL file after a checkpoint. */
 const WAL_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface OpenOptions {
-  /** `as it is`: only for a copy, because everything after a damaged place in the WAL is lost. */
+  /**
+   * Whether a damaged SQLite WAL is refused (`whole`, the default) or accepted (`as it is`). Use `as it is`
+   * only on a copy of the database, because SQLite discards everything after the first damaged frame.
+   */
   readonly wal?: "whole" | "as it is";
-  /** The key file. Absent: beside the database. */
+  /** The path of the key file. If absent, the key file lies beside the database. */
   readonly keyPath?: string;
 }
 
 /**
- * Opens the database (or creates it, with mode 0600 in a directory with mode 0700) and updates its schema. It also creates the key if
- * one is needed and missing. The lock is held until the database is closed, so a second process is refused.
+ * Opens the database and migrates its schema. A missing database is created with mode 0600, in a directory
+ * with mode 0700. A missing key is created too, unless the database already has encrypted values. The lock is
+ * held until the database is closed, so a second process is refused.
  *
- * @throws {StoreError} if it cannot be opened, is in use, is damaged, was written by a newer version, or its key is missing.
+ * @throws {StoreError} if the database cannot be opened, is in use, is damaged or was written by a newer
+ * version, or if its key is missing.
  */
 export function openDatabase(path: string, options: OpenOptions = {}): StoreDatabase {
   const { wal = "whole", keyPath = storeKeyPathOf(path) } = options;
@@ -69,7 +80,8 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
     raw.close(true);
   };
   try {
-    // This must come before any other access: otherwise SQLite creates an index beside the WAL, which fails on a full disk.
+    // The locking mode must be set before any other access. Otherwise SQLite creates a shared-memory index
+    // file beside the WAL, which fails on a full disk.
     setting(raw, "locking_mode = EXCLUSIVE", "locking_mode", "exclusive");
     refuseOldSqlite(raw);
     configure(raw);
@@ -87,8 +99,9 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
 }
 
 /**
- * SQLite keeps a closed connection, with its lock, until the last prepared statement is finalized, and Drizzle never finalizes one.
- * Returns a function that does it.
+ * Tracks every statement that is prepared on the connection, and returns a function that finalizes them all.
+ * SQLite keeps a closed connection, with its lock, until the last prepared statement is finalized, and
+ * Drizzle never finalizes one.
  */
 function trackStatements(raw: Database): () => void {
   const statements: { finalize(): void }[] = [];
@@ -106,7 +119,10 @@ function trackStatements(raw: Database): () => void {
   };
 }
 
-/** Only for a database without encrypted values. With a new key they could never be read again. */
+/**
+ * Creates a key, but only for a database without encrypted values. Existing encrypted values could never be
+ * read with a new key.
+ */
 function newKey(raw: Database, path: string, keyPath: string): Uint8Array {
   if (encryptedValue(raw) === null) return makeStoreKey(keyPath);
   throw new StoreError(
@@ -115,10 +131,11 @@ function newKey(raw: Database, path: string, keyPath: string): Uint8Array {
 }
 
 /**
- * Call it before anything encrypted is read, but after the identity was checked: a database that was copied from another member also
- * has another key, and the first message is more useful.
+ * Checks that the database was encrypted with the key in the key file. Call this before anything encrypted is
+ * read, but after the identity was checked. A database that was copied from another member also has another
+ * key, and the error about its identity is more useful.
  *
- * @throws {StoreError} if it was written with another key.
+ * @throws {StoreError} if the database was written with another key.
  */
 export function refuseOtherKey({ raw, path, cipher, keyPath }: StoreDatabase): void {
   const value = encryptedValue(raw);
@@ -141,7 +158,10 @@ function createPrivately(path: string): void {
   }
 }
 
-/** With its parents, and so that it survives a power failure. */
+/**
+ * Creates a directory with its missing parents, and syncs each parent so that the directory survives a power
+ * failure.
+ */
 function makeDirectory(path: string): void {
   if (existsSync(path)) return;
   makeDirectory(dirname(path));
@@ -154,38 +174,47 @@ function configure(raw: Database): void {
   setting(raw, "synchronous = FULL", "synchronous", 2);
   setting(raw, "mmap_size = 0", "mmap_size", 0);
   setting(raw, "trusted_schema = OFF", "trusted_schema", 0);
-  // SQLite's own checkpoint, at the end of a commit, hides errors of the disk: see `checkpointIfDue`.
+  // SQLite's automatic checkpoint at the end of a commit hides disk errors, so `checkpointIfDue` runs the
+  // checkpoints instead.
   setting(raw, "wal_autocheckpoint = 0", "wal_autocheckpoint", 0);
   raw.run(`PRAGMA journal_size_limit = ${WAL_BYTES_MAX}`);
-  // In kilobytes. The state is in memory and a commit touches few pages, so the default 2 MB would hold pages that nobody reads.
+  // A negative cache size is in kilobytes. The cluster state is in memory and a commit touches few pages, so
+  // the default of 2 MB would hold pages that nobody reads.
   raw.run("PRAGMA cache_size = -256");
-  // Two processes with the same member's votes would vote twice. So the first write takes the lock, and keeps it.
+  // Two processes that used the same member's database could vote twice in one term. So an empty write
+  // transaction takes the exclusive lock now, and SQLite holds the lock until the database is closed.
   raw.run("BEGIN IMMEDIATE");
   raw.run("COMMIT");
 }
 
-/** Sets a pragma and reads it back, because SQLite silently ignores invalid ones. */
+/** Sets a pragma and reads it back, because SQLite silently ignores invalid pragmas. */
 function setting(raw: Database, assignment: string, name: string, wanted: string | number): void {
   raw.run(`PRAGMA ${assignment}`);
   const row = raw.query<Record<string, string | number>, []>(`PRAGMA ${name}`).get();
   const found = row?.[name];
-  // A build that cannot map memory does not know `mmap_size`. That is fine.
+  // A build of SQLite without memory mapping does not know `mmap_size`. That is fine, because the pragma only
+  // turns memory mapping off.
   if (found === undefined && name === "mmap_size") return;
   if (found !== wanted)
     throw new StoreError(`SQLite keeps ${name} = ${String(found)}, but ${String(wanted)} is needed`);
 }
 
 /**
- * Copies a large WAL into the database. Call it between transactions. It syncs by itself, whatever the commits do.
+ * Runs a checkpoint if the WAL has grown to `CHECKPOINT_PAGES` pages. Call it between transactions. A
+ * checkpoint syncs, whether or not the commits are synced.
  *
- * @throws errors of the disk, except that it is full: then the WAL keeps growing, and the next commit reports it.
+ * @throws any disk error except a full disk. On a full disk the WAL keeps growing, and a later commit reports
+ * the error.
  */
 export function checkpointIfDue(raw: Database): void {
   const wal = raw.query<WalState, []>("PRAGMA wal_checkpoint(NOOP)").get();
   if (wal !== null && wal.log - wal.checkpointed >= CHECKPOINT_PAGES) rewindWal(raw);
 }
 
-/** The same for any WAL, so that the next commit begins it anew, in the space that the file has. */
+/**
+ * Runs a checkpoint whatever the size of the WAL, so that the next commit writes from the start of the WAL
+ * file, into space that the file already has. A full disk is ignored.
+ */
 export function rewindWal(raw: Database): void {
   try {
     raw.query("PRAGMA wal_checkpoint(PASSIVE)").get();
@@ -195,15 +224,15 @@ export function rewindWal(raw: Database): void {
 }
 
 interface WalState {
-  /** In pages. */
+  /** The length of the WAL, in pages. */
   readonly log: number;
   readonly checkpointed: number;
 }
 
 /**
- * Runs a transaction of its own, durably, or changes nothing.
+ * Runs `body` in a transaction of its own, which is either durable or changes nothing.
  *
- * @throws {DiskFullError} if the disk is full; otherwise what `body` throws.
+ * @throws {DiskFullError} if the disk is full. Any other error of `body` is passed on.
  */
 export function transactOnce({ raw, path }: StoreDatabase, body: () => void): void {
   try {
@@ -222,7 +251,7 @@ function refuseOldSqlite(raw: Database): void {
   }
 }
 
-/** Whether this version of SQLite is too old to be trusted. */
+/** Checks whether a version of SQLite is older than `SQLITE_OLDEST`, and therefore unsafe. */
 export function isOlder(version: string): boolean {
   const parts = version.split(".").map(Number);
   for (const [place, oldest] of SQLITE_OLDEST.entries()) {

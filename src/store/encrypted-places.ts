@@ -1,22 +1,28 @@
-/** Which values of the database are encrypted. */
+/**
+ * Names the locations in the database that hold encrypted values. `RowCipher` authenticates the location
+ * together with the value, so a value that is moved to another row cannot be decrypted.
+ */
 import type { Database } from "bun:sqlite";
 import type { Entry } from "../raft/engine/message.ts";
 import { isEncrypted } from "./row-cipher.ts";
 
-/** The place of the state machine's state, for `RowCipher`. */
+/** The location of the cluster state's main row, for `RowCipher`. */
 export const STATE_PLACE = "sm_state";
 
-/** The place of a long part of the state. */
+/** Returns the location of a long part of the cluster state, which has a row of its own, for `RowCipher`. */
 export function partPlace(name: string): string {
   return `sm_part ${name}`;
 }
 
-/** The place of a log entry, for `RowCipher`. */
+/** Returns the location of a log entry, for `RowCipher`. */
 export function entryPlace({ index, term, kind }: Pick<Entry, "index" | "term" | "kind">): string {
   return `raft_log ${index} ${term} ${kind}`;
 }
 
-/** Any encrypted value, to check the key. Null: there is none. */
+/**
+ * Returns any one encrypted value of the database, with which the key can be checked. Returns null if the
+ * database has no encrypted value.
+ */
 export function encryptedValue(database: Database): Uint8Array | null {
   const isEmpty = database.query("SELECT 1 FROM sqlite_schema WHERE name = 'sm_state'").get() === null;
   if (isEmpty) return null;

@@ -1,6 +1,8 @@
 /**
- * Gives a database its identity, once: when the member forms or joins a cluster. Everything that belongs to the start is one
- * transaction, and the marker beside the database is written right after it.
+ * Stores and checks a database's identity, which says to which member of which cluster the database belongs.
+ * The identity is first written when the member forms or joins a cluster. It shares one transaction with the
+ * initial contents of the database, and the marker file (`marker.ts`) is written right after that
+ * transaction.
  */
 
 import { existsSync, statSync } from "node:fs";
@@ -16,30 +18,40 @@ import { SqliteLogStore } from "./sqlite-log-store.ts";
 import type { Rules } from "./state-machine.ts";
 import { REJOIN, StoreError } from "./store-error.ts";
 
-/** A member that can be reached before the log contains its address. */
+/**
+ * The address of another member, for use while the Raft log does not contain that member's current address.
+ */
 export interface KnownPeer {
   readonly id: MemberId;
-  /** host:port of its peer transport. */
+  /** The `host:port` of the member's peer transport. */
   readonly address: string;
   /**
-   * An operator said that the member has moved away from this address, which is the one in the log. So `address` is used until the log
-   * has another one. Absent: the log wins as soon as it has any address.
+   * The member's address in the Raft log, if an operator has reported that the member has moved away from it.
+   * `address` is then used until the log has a different address. If absent, `address` is used only while
+   * this member is joining and the log has no address for the peer.
    */
   readonly insteadOf?: string;
 }
 
 export interface StoreIdentity extends Marker {
+  /**
+   * The member may not campaign before this index is committed. It is 0 unless the member joined an existing
+   * group.
+   */
   readonly promotableFrom: LogIndex;
   readonly peers: readonly KnownPeer[];
-  /** How often a new group was made of the rest of an old one. */
+  /**
+   * The number of recoveries, each of which created a new Raft group from what remained of the previous one.
+   */
   readonly recoveryEpoch: number;
 }
 
 /**
- * The identity of this data directory. Null: it has none yet. This opens the database for a moment, so call it before the worker
- * starts.
+ * Returns the identity of the member in this data directory, or null if it has none yet. This function opens
+ * the database for a moment, so call it before the Raft worker starts.
  *
- * @throws {StoreError} if the marker says that there was a member and the database does not know it, or if the two disagree.
+ * @throws {StoreError} if the marker file names a member but the database has no identity, or if the two
+ * identities differ.
  */
 export function loadIdentity(databasePath: string): StoreIdentity | null {
   const markerPath = markerPathOf(databasePath);
@@ -58,10 +70,10 @@ export function loadIdentity(databasePath: string): StoreIdentity | null {
 }
 
 /**
- * The identity of an open database, compared with the marker. After a crash between the two writes the marker is missing, and is
- * written now.
+ * Returns the identity of an open database, after comparing it with the marker file. A crash between the two
+ * writes leaves the marker file missing or outdated, in which case this function writes it.
  *
- * @throws {StoreError} see `loadIdentity`.
+ * @throws {StoreError} in the same cases as `loadIdentity`.
  */
 export function verifyIdentity(database: StoreDatabase): StoreIdentity | null {
   const markerPath = markerPathOf(database.path);
@@ -89,16 +101,16 @@ export interface FormInput {
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  /** The configuration with one voter, and the command `form`, both of term 1. */
+  /** The first two log entries, both of term 1: the configuration with one voter, and the `form` command. */
   readonly entries: readonly Entry[];
   readonly rules: Rules;
 }
 
 /**
- * Makes this the first member of a new cluster. With only one voter its first entries are committed by definition, so the state exists
- * on return.
+ * Creates the database of the first member of a new cluster. The member is the only voter, so its first
+ * entries are committed by definition, and the cluster state exists on return.
  *
- * @throws {StoreError} if the data directory has a member already.
+ * @throws {StoreError} if the data directory already belongs to a member.
  */
 export function formStore(input: FormInput): StoreIdentity {
   const identity: StoreIdentity = {
@@ -128,17 +140,22 @@ export interface JoinInput {
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  /** The leader's last index when it admitted this member. Older configurations are replayed, but not followed. */
+  /**
+   * The applied index of the member that admitted this member, right after the admission. This member replays
+   * the configurations up to that index, but does not campaign until the index is committed.
+   */
   readonly promotableFrom: LogIndex;
   readonly peers: readonly KnownPeer[];
-  /** Of the group that the member joins. Absent: it was never recovered. */
+  /**
+   * The number of recoveries of the group that the member joins. If absent, the group was never recovered.
+   */
   readonly recoveryEpoch?: number;
 }
 
 /**
- * Makes this a member of an existing cluster, with an empty log that the leader fills.
+ * Creates the database of a member that joins an existing cluster. Its log is empty, and the leader fills it.
  *
- * @throws {StoreError} if the data directory has a member already.
+ * @throws {StoreError} if the data directory already belongs to a member.
  */
 export function joinStore(input: JoinInput): StoreIdentity {
   const { databasePath, recoveryEpoch = 0, ...rest } = input;
@@ -148,9 +165,10 @@ export function joinStore(input: JoinInput): StoreIdentity {
 }
 
 /**
- * Gives an empty database its identity, together with everything that `fill` adds, in one transaction.
+ * Writes the identity into an empty database, in one transaction with an empty log and everything that `fill`
+ * adds. Then writes the marker file.
  *
- * @throws {StoreError} if the data directory has a member already, or the disk is full.
+ * @throws {StoreError} if the data directory already belongs to a member, or if the disk is full.
  */
 export function beginStore(
   path: string,
@@ -177,9 +195,10 @@ export function beginStore(
 }
 
 /**
- * Stores where a stopped member looks for others at its next start.
+ * Records in a stopped member's database at which addresses the member will contact other members after its
+ * next start.
  *
- * @throws {StoreError} if there is no member here, or its files disagree.
+ * @throws {StoreError} if the database belongs to no member, or disagrees with its marker file.
  */
 export function keepPeers(databasePath: string, peers: readonly KnownPeer[]): void {
   const database = openDatabase(databasePath);
@@ -193,13 +212,16 @@ export function keepPeers(databasePath: string, peers: readonly KnownPeer[]): vo
   }
 }
 
-/** What is newly known of a member replaces what was known before. */
+/**
+ * Merges two lists of peer addresses. An entry of `peers` replaces the previously known entry for the same
+ * member.
+ */
 export function withPeers(known: readonly KnownPeer[], peers: readonly KnownPeer[]): readonly KnownPeer[] {
   const renewed = new Set(peers.map(({ id }) => id));
   return [...known.filter(({ id }) => !renewed.has(id)), ...peers];
 }
 
-/** Writes the identity in the caller's transaction. The caller must write the marker. */
+/** Writes the identity in the caller's transaction. The caller must write the marker file. */
 export function writeIdentity({ drizzle }: StoreDatabase, identity: StoreIdentity): void {
   const { clusterId, memberId, origin, promotableFrom, recoveryEpoch } = identity;
   const peers = JSON.stringify(identity.peers);
@@ -220,7 +242,7 @@ export function writeIdentity({ drizzle }: StoreDatabase, identity: StoreIdentit
     .run();
 }
 
-/** The identity in the database, without any check. */
+/** Reads the identity from the database, without any check. Returns null if the database has none. */
 export function readIdentity(database: StoreDatabase): StoreIdentity | null {
   const row = database.drizzle.select().from(raftIdentity).get();
   if (row === undefined) return null;
@@ -234,14 +256,18 @@ export function readIdentity(database: StoreDatabase): StoreIdentity | null {
   };
 }
 
-/** After a crash during a recovery: the database shows whether the transaction has happened. */
+/**
+ * Checks whether the marker file stems from a recovery that a crash interrupted. The database then has either
+ * the old or the new cluster id, depending on whether the recovery's transaction was committed, and is right
+ * in both cases.
+ */
 function isRecoveryCut(marker: Marker, identity: StoreIdentity): boolean {
   const { recoveringTo, clusterId, memberId } = marker;
   if (recoveringTo === undefined || memberId !== identity.memberId) return false;
   return identity.clusterId === recoveringTo || identity.clusterId === clusterId;
 }
 
-/** The marker for a database with this identity. */
+/** Returns the contents of the marker file for a database with this identity. */
 export function markerOf({ clusterId, memberId, origin }: StoreIdentity): Marker {
   return { clusterId, memberId, origin };
 }

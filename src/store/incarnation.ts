@@ -1,6 +1,7 @@
 /**
- * Numbers the starts of a member's process. Other members compare them: a message of an earlier process can arrive long after the next
- * one has started, from the buffer of a frozen process.
+ * Gives each start of a member's process a higher number, its incarnation. Other members compare these
+ * numbers, because a message of an earlier process can arrive long after the next process has started, from
+ * the buffer of a frozen process.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -8,23 +9,30 @@ import { join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 
-/** The name that the first release uses. */
+/**
+ * The name of the file that stores the incarnation number. The name must stay as the first release spelled
+ * it.
+ */
 const FILE = "life";
 
 export interface Incarnation {
-  /** Higher than that of every earlier process on this host. */
+  /** This process's number, which is higher than the number of every earlier process on this host. */
   readonly number: number;
-  /** The number of the previous process. 0: unknown. */
+  /** The number of the previous process, or 0 if that is unknown. */
   readonly former: number;
-  /** There was no process before this one. */
+  /** True if no earlier process has stored a number in this data directory. */
   readonly isFirst: boolean;
-  /** Why the number could not be stored. The next process then depends on the wall clock. Null: it was stored. */
+  /**
+   * Why the previous number was invalid or the new number could not be stored, or null if there was no
+   * problem. If the new number is not stored, the next process depends on the wall clock.
+   */
   readonly problem: string | null;
 }
 
 /**
- * Takes the next number: the last one plus one, or the wall clock's time if that is higher. A lost file does no harm while the clock is
- * right, and a clock that was set back does no harm while the file exists.
+ * Chooses and stores the number of this process. It is the previous number plus one, or the wall clock's time
+ * if that is higher. So a lost file does no harm while the clock is right, and a clock that was set back does
+ * no harm while the file exists.
  */
 export function beginIncarnation(dataDirectory: string, wallMs: number): Incarnation {
   const path = join(dataDirectory, FILE);

@@ -1,6 +1,7 @@
 /**
- * Checks the whole log before a member starts with it. A damaged log is refused: it is better to lose a member than to run a wrong one.
- * It is never truncated, because entries at its end may have been acknowledged.
+ * Verifies the whole Raft log before a member starts with it. A damaged log is refused, because it is better
+ * to lose a member than to run one with a wrong log. A damaged log is never truncated, because the entries at
+ * its end may have been acknowledged.
  */
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Entry, EntryId, PlacedConfig } from "../raft/engine/message.ts";
@@ -13,13 +14,18 @@ import { REJOIN, StoreError } from "./store-error.ts";
 
 export interface VerifiedLog {
   readonly stored: StoredRaft;
+  /** The chain hash of the floor, which is the last entry that was compacted away. */
   readonly floorChain: Uint8Array;
+  /** The chain hash of the log's last entry. */
   readonly lastChain: Uint8Array;
   readonly stateHash: Uint8Array | null;
 }
 
 /**
- * @param expected `beginning` only while the first entries are being written.
+ * Verifies the log's hash chain and its consistency with the hard state and the applied index, and returns
+ * what is stored.
+ * @param expected `beginning` only while a new database's first entries are being written, and otherwise
+ * `history`.
  * @throws {StoreError} with the first error that was found.
  */
 export function verifyLog(
@@ -43,7 +49,7 @@ export function verifyLog(
   const floor: EntryId = { term: floorRow.term as Term, index: floorRow.index as LogIndex };
   const { last, lastChain, configs, flaw } = walkLog(database, statements, floor, floorRow.chain);
   if (flaw !== null) refuse(flaw);
-  // Rows below the floor would be a second start of the log.
+  // Compaction has removed the entries up to the floor, so a row at or below the floor is damage.
   if (statements.anyBelow.get({ index: floor.index + 1 }) !== undefined)
     refuse("entries lie below its beginning");
 
@@ -55,7 +61,8 @@ export function verifyLog(
   if (last.term > hard.term)
     refuse(`it holds an entry of term ${last.term}, but only term ${hard.term} is known`);
   const floorConfig = floorConfigOf(floorRow);
-  // A joining member starts without entries; its first ones bring the configuration.
+  // An empty log needs no configuration yet. A joining member starts without entries, and gets the
+  // configuration with its first entries.
   const isFresh = last.index === 0 && (identity.origin === "join" || expected === "beginning");
   if (floorConfig === null && configs.length === 0 && !isFresh) refuse("no configuration says who votes");
   const promotableFrom = identity.promotableFrom as LogIndex;
@@ -72,11 +79,11 @@ interface Walk {
   readonly last: EntryId;
   readonly lastChain: Uint8Array;
   readonly configs: readonly PlacedConfig[];
-  /** What is wrong with the next entry. Null at the end of the log. */
+  /** A description of the damage in the entry after `last`. Null if the log is intact up to its end. */
   readonly flaw: string | null;
 }
 
-/** Follows the hash chain from the floor to the end, or to the first damaged entry. */
+/** Follows the hash chain from the floor to the end of the log, or to the first damaged entry. */
 export function walkLog(
   database: StoreDatabase,
   statements: LogStatements,
@@ -104,15 +111,18 @@ export function walkLog(
 
 interface Link {
   readonly entry: Entry;
-  /** The hash chain at this entry. */
+  /** The chain hash of this entry. */
   readonly chain: Uint8Array;
 }
 
-/** The entry of a row that follows `last`, or what is wrong with it. */
+/**
+ * Decodes and verifies the row that should follow the entry `last`. Returns the row's entry with its chain
+ * hash, or a description of the damage.
+ */
 function linkOf(database: StoreDatabase, row: LogRow, last: EntryId, before: Uint8Array): Link | string {
   if (row.idx !== last.index + 1) return `entry ${last.index + 1} is missing`;
   if (row.term < last.term) return `the term of entry ${row.idx} is older than that of the one before`;
-  // Values in a damaged row can have another type than their columns.
+  // A value in a damaged row can have a different type than its column declares.
   const entry = row.chain instanceof Uint8Array ? entryOf(database, row) : null;
   const chain = entry === null ? null : chainHash(before, entry);
   if (entry === null || chain === null || !Buffer.from(chain).equals(row.chain))

@@ -1,4 +1,7 @@
-/** The rows of Raft's own tables, and the statements that read and write them. */
+/**
+ * Reads and writes the rows of Raft's own tables: the log, the hard state (term, vote and commit index), the
+ * floor (the last entry that was compacted away) and the applied index.
+ */
 import { and, asc, eq, gte, lt, lte, sql } from "drizzle-orm";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Entry, EntryId, EntryKind, HardState, PlacedConfig } from "../raft/engine/message.ts";
@@ -9,26 +12,27 @@ import { rowChecksum } from "./row-checksum.ts";
 import { raftApplied, raftFloor, raftHard, raftIdentity, raftLog } from "./schema.ts";
 import { hotStatement, upsert } from "./statement.ts";
 
-/** A row of the log, by the names of its columns. */
+/** A row of the table `raft_log`. The fields have the names of the columns. */
 export interface LogRow {
   readonly idx: number;
   readonly term: number;
   readonly kind: EntryKind;
-  /** Encrypted. */
+  /** The entry's data, encrypted. */
   readonly data: Uint8Array;
+  /** The entry's chain hash, which covers the entry and the previous row's hash. */
   readonly chain: Uint8Array;
 }
 
 export type LogStatements = ReturnType<typeof prepareLog>;
 
-/** Null for a damaged row. */
+/** Decrypts a row of the log into an entry. Returns null if the row is damaged. */
 export function entryOf({ cipher }: StoreDatabase, row: LogRow): Entry | null {
   const place = { index: row.idx as LogIndex, term: row.term as Term, kind: row.kind };
   const data = cipher.decrypt(entryPlace(place), row.data);
   return data === null ? null : { ...place, data };
 }
 
-/** @param chain the hash chain at this entry. */
+/** Encrypts an entry and inserts it into the log. @param chain the chain hash of this entry. */
 export function appendEntry(
   { cipher }: StoreDatabase,
   statements: LogStatements,
@@ -67,7 +71,7 @@ export function writeFloor(
   statements.writeFloor.run(0, index, term, config, chain, configIndex, checksum);
 }
 
-/** The rows of an empty log, written in the transaction that sets the identity. */
+/** Writes the rows of an empty log. Call it in the transaction that sets the database's identity. */
 export function beginLog(database: StoreDatabase): void {
   const statements = prepareLog(database);
   writeFloor(statements, { index: 0 as LogIndex, term: 0 as Term }, null, CHAIN_START);

@@ -1,6 +1,7 @@
 /**
- * A file beside the database that says that this member once formed or joined a cluster. If the database is gone and this file is not,
- * the member has lost its votes, and must never form or join again with the same identity.
+ * The marker file `member.json` lies beside the database, and records that this member once formed or joined
+ * a cluster. If the database is gone but the marker file is not, the member has lost its Raft log and votes,
+ * and must never form or join again with the same identity.
  */
 
 import { mkdirSync, readFileSync } from "node:fs";
@@ -14,8 +15,11 @@ import { REJOIN, StoreError } from "./store-error.ts";
 export interface Marker {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
+  /** How the member came into its cluster: by forming it, by joining it, or by a recovery. */
   readonly origin: "form" | "join" | "recover";
-  /** A recovery that gives the database this cluster id has started. It is complete if the database has the id. */
+  /**
+   * The new cluster id of a recovery that has started. The recovery is complete if the database has this id.
+   */
   readonly recoveringTo?: ClusterId;
 }
 
@@ -24,20 +28,20 @@ export interface StorePaths {
   readonly marker: string;
 }
 
-/** The paths of the database and the marker in a data directory. */
+/** Returns the paths of the database and the marker file in a data directory. */
 export function storePaths(dataDirectory: string): StorePaths {
   return { database: join(dataDirectory, "guacamole.db"), marker: join(dataDirectory, "member.json") };
 }
 
-/** The path of a database's marker. */
+/** Returns the path of the marker file that belongs to a database. */
 export function markerPathOf(databasePath: string): string {
   return join(dirname(databasePath), "member.json");
 }
 
 /**
- * Null if there is none.
+ * Reads the marker file, or returns null if it does not exist.
  *
- * @throws {StoreError} if it cannot be read or is not a marker.
+ * @throws {StoreError} if the file cannot be read or is damaged.
  */
 export function readMarker(path: string): Marker | null {
   let text: string;
@@ -56,7 +60,7 @@ export function readMarker(path: string): Marker | null {
   return marker;
 }
 
-/** Writes the marker so that it survives a crash. */
+/** Writes the marker file so that it survives a crash. */
 export function writeMarker(path: string, marker: Marker): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeDurably(path, `${JSON.stringify(marker, null, 2)}\n`);

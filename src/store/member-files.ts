@@ -1,4 +1,7 @@
-/** A member's files beside its database: its certificate and key, the cluster's CAs, and PostgreSQL's revocation lists. */
+/**
+ * Reads and writes the TLS files beside a member's database: the member's certificate and key, the cluster's
+ * CAs, and the revocation lists for PostgreSQL.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { writeDurably } from "../disk/durable-file.ts";
@@ -7,11 +10,14 @@ export interface MemberTls {
   readonly caPem: string;
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** One revocation list for each CA in `caPem`. Null: there are none. */
+  /** One certificate revocation list for each CA in `caPem`. Null if there are no revocation lists. */
   readonly revocationsPem: string | null;
 }
 
-/** In this order, so that a trusted CA always has its list, even after a crash in between. */
+/**
+ * The names of the TLS files. They are written in this order, so that a trusted CA always has its revocation
+ * list, even after a crash between two writes.
+ */
 const FILES = {
   revocationsPem: "revoked.crl",
   caPem: "ca.crt",
@@ -20,8 +26,9 @@ const FILES = {
 } as const;
 
 /**
- * Written before the identity, so that a member that knows its identity can prove it. Unchanged files are not written again. So the
- * renewal of a certificate with the same key replaces one file, atomically.
+ * Writes the member's TLS files. Call it before the identity is stored, so that a member that has an identity
+ * can also prove it. Unchanged files are not written again, so renewing a certificate with the same key
+ * replaces only one file, atomically.
  */
 export function writeMemberTls(dataDirectory: string, tls: MemberTls): void {
   const directory = join(dataDirectory, "tls");
@@ -34,7 +41,11 @@ export function writeMemberTls(dataDirectory: string, tls: MemberTls): void {
   }
 }
 
-/** @throws an error with the name of a missing file: without them the member cannot talk to the others. */
+/**
+ * Reads the member's TLS files.
+ * @throws an error that names a missing file, because the member cannot connect to other members without the
+ * CAs, its certificate and its key.
+ */
 export function readMemberTls(dataDirectory: string): MemberTls {
   const read = (name: string): string => {
     const path = join(dataDirectory, "tls", name);

@@ -1,6 +1,7 @@
 /**
- * The name that a member has in its cluster, kept beside its database. The host's name and the file's `name` can change; hooks, answers and
- * logs must not then speak of another member, and a host whose new name is no member name must still start.
+ * Records the name that a member has in its cluster, in a file beside its database. The host name and the
+ * `name` in the configuration file can change later. Hooks, API responses and logs must still use the
+ * member's original name, and a host whose new name is not a valid member name must still start.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +13,10 @@ import { storePaths } from "./marker.ts";
 
 const FILE = "name";
 
-/** Null: the directory belongs to no member, has no name yet, or is closed to this user. */
+/**
+ * Returns the recorded name of the member. Returns null if the data directory belongs to no member, has no
+ * valid name yet, or cannot be read by this user.
+ */
 export function keptName(dataDirectory: string): string | null {
   const file = join(dataDirectory, FILE);
   if (!existsSync(storePaths(dataDirectory).marker) || !existsSync(file)) return null;
@@ -25,7 +29,10 @@ export function keptName(dataDirectory: string): string | null {
   }
 }
 
-/** A full disk does not keep the member from starting: the next start tries again. */
+/**
+ * Records the member's name. A failure, such as a full disk, is only logged, so that the member still starts.
+ * The next start tries again.
+ */
 export function keepName(dataDirectory: string, name: string, log: Log): void {
   try {
     if (keptName(dataDirectory) !== name) writeDurably(join(dataDirectory, FILE), `${name}\n`);

@@ -1,6 +1,7 @@
 /**
- * Updates a database to the newest schema. drizzle-kit generates the SQL, which is imported as text, so the compiled binary needs no
- * files. `user_version` counts the migrations of a database.
+ * Migrates a member's database to the newest schema. drizzle-kit generates the SQL, which is imported as
+ * text, so the compiled binary needs no files. SQLite's `user_version` is the number of migrations that a
+ * database has had.
  */
 import { Database } from "bun:sqlite";
 import foundation from "../../migrations/0000_foundation.sql" with { type: "text" };
@@ -9,15 +10,19 @@ import encryption from "../../migrations/0002_encryption.sql" with { type: "text
 import longParts from "../../migrations/0003_long_parts.sql" with { type: "text" };
 import { REJOIN, StoreError } from "./store-error.ts";
 
-/** In order. Only append: a released migration never changes. */
+/**
+ * The migrations in the order in which they are applied. Only append to this list, because a released
+ * migration must never change.
+ */
 const MIGRATIONS: readonly string[] = [foundation, sessionsAndChecksums, encryption, longParts];
-/** Every database of release 0.2.0, the first one, has this many migrations. */
+/** The number of migrations that every database of release 0.2.0, the first release, has had. */
 const FIRST_RELEASE = 4;
 
 /**
- * Applies missing migrations, each in its own transaction.
+ * Applies the missing migrations, each in its own transaction.
  *
- * @throws {StoreError} if the database was written by a newer version, or is incomplete.
+ * @throws {StoreError} if the database was written by a newer version, or has log entries but fewer
+ * migrations than the first release.
  */
 export function migrate(database: Database, path: string): void {
   const seen = userVersion(database);
@@ -27,7 +32,8 @@ export function migrate(database: Database, path: string): void {
     );
   }
   if (seen === MIGRATIONS.length) return;
-  // An interrupted creation has fewer migrations, and no entry.
+  // Only a database whose creation was interrupted can have fewer migrations than the first release, and such
+  // a database has no log entries.
   if (seen > 0 && seen < FIRST_RELEASE && database.query("SELECT 1 FROM raft_log LIMIT 1").get() !== null)
     throw damaged(path, "it says that it is of a release before the first");
   for (const [offset, sql] of MIGRATIONS.slice(seen).entries()) {
@@ -42,14 +48,14 @@ export function migrate(database: Database, path: string): void {
 }
 
 /**
- * Compares the schema of a migrated database with the one that the migrations create.
+ * Compares the schema of a migrated database with the schema that the migrations create in an empty database.
  *
- * @throws {StoreError} if they differ.
+ * @throws {StoreError} if the schemas differ.
  */
 export function verifySchema(database: Database, path: string): void {
   const model = new Database(":memory:");
   try {
-    // It has no rows.
+    // The in-memory database is empty, so the migrations only create the expected schema.
     migrate(model, ":memory:");
     if (schemaOf(model) === schemaOf(database)) return;
   } finally {

@@ -1,19 +1,20 @@
+/** Reads Raft configurations from stored log entries, and from the row of the log's floor. */
 import type { LogIndex } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { ClusterConfig, Entry, PlacedConfig } from "../raft/engine/message.ts";
 
-/** The configuration of an entry. Null for other kinds of entries. */
+/** Returns the configuration in a log entry, or null if the entry is of another kind. */
 export function configOf(entry: Entry): PlacedConfig | null {
   if (entry.kind !== "config") return null;
   return { index: entry.index, config: parseConfig(new TextDecoder().decode(entry.data)) };
 }
 
-/** A configuration from the log or the floor. */
+/** Parses the JSON of a configuration that is stored in a log entry or in the floor's row. */
 export function parseConfig(json: string): ClusterConfig {
   return parseJson(json) as ClusterConfig;
 }
 
-/** The configuration of the floor's row. Null if none was ever stored. */
+/** Returns the configuration in the floor's row, or null if none was ever stored. */
 export function floorConfigOf(row: {
   readonly index: number;
   readonly config: string | null;

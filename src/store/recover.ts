@@ -1,10 +1,11 @@
 /**
- * Functions for a stopped member's database: inspecting it, and making a new group of it, or of a backup, after a majority was lost for
- * good.
+ * Works on a stopped member's database after a majority was lost for good. It inspects the database, and
+ * creates a new Raft group from the database or from a backup.
  *
- * A recovery treats the whole log as committed, its uncommitted end too. This member's commit index may lag behind what was
- * acknowledged, so dropping the end could lose acknowledged commands. (Keeping it may apply commands that nobody was told of, which is
- * harmless.) The new group has another cluster id, so members of the old one cannot connect to it.
+ * A recovery treats the whole log as committed, including its uncommitted end. This member's commit index may
+ * lag behind what was acknowledged, so dropping the end could lose acknowledged commands. Retaining the end
+ * may apply commands that were never acknowledged, which is harmless. The new group has a new cluster id, so
+ * members of the old group cannot connect to it.
  */
 
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -37,36 +38,40 @@ import { StoreError } from "./store-error.ts";
 import { storeKeyPathOf } from "./store-key.ts";
 import { refuseRottenWal } from "./wal-check.ts";
 
-/** The contents of a member's files. Null: could not be read. */
+/**
+ * The contents of a member's database and marker file. A field is null if it is missing or could not be read.
+ */
 export interface Inspection {
   readonly databasePath: string;
-  /** One sentence for each damage. Empty: there is none. */
+  /** One sentence for each kind of damage that was found. Empty if nothing is damaged. */
   readonly flaws: readonly string[];
   readonly marker: Marker | null;
   readonly identity: StoreIdentity | null;
   readonly hard: HardState | null;
   readonly floor: EntryId | null;
-  /** The newest entry, or the last intact one. */
+  /** The newest entry of the log, or the last intact entry if the log is damaged. */
   readonly last: EntryId | null;
-  /** The first missing or damaged entry. Null: the log is intact, or cannot be read at all. */
+  /** The index of the first missing or damaged entry. Null if the log is intact, or cannot be read at all. */
   readonly brokenAt: LogIndex | null;
   readonly applied: LogIndex | null;
-  /** The newest configuration, committed or not. */
+  /** The newest Raft configuration, committed or not. */
   readonly config: PlacedConfig | null;
-  /** The applied state. */
+  /** The cluster state at the applied index. */
   readonly state: ClusterState | null;
 }
 
-/** The first entries of the new group: commands as entry data, made from the state at that point. */
+/**
+ * Returns the encoded commands with which the new group's log continues, given the recovered cluster state.
+ */
 export type FollowUp = (state: ClusterState | null) => readonly Uint8Array[];
 
 export interface RecoverInput {
   readonly databasePath: string;
-  /** Of the new group. It must never have been used before. */
+  /** The id of the new group. The id must never have been used before. */
   readonly clusterId: ClusterId;
   readonly followUp: FollowUp;
   readonly rules: Rules;
-  /** Only shows the result: works on a copy. */
+  /** If true, the recovery runs on a copy of the database, and only reports what the result would be. */
   readonly isDryRun: boolean;
 }
 
@@ -74,7 +79,10 @@ export interface Recovered {
   readonly identity: StoreIdentity;
   /** The newest entry of the old group. */
   readonly lastBefore: EntryId;
-  /** How many entries at the end were not known to be committed, and are now. */
+  /**
+   * The number of entries at the end of the log that were not known to be committed, and that the recovery
+   * has committed.
+   */
   readonly adoptedCount: number;
   /** The newest entry of the new group. */
   readonly last: EntryId;
@@ -83,7 +91,7 @@ export interface Recovered {
 
 export interface RestoreInput {
   readonly snapshotPath: string;
-  /** In a data directory without a member. */
+  /** The path of the new database, in a data directory that belongs to no member. */
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
@@ -92,10 +100,10 @@ export interface RestoreInput {
 }
 
 /**
- * Inspects a stopped member's database without changing a byte: it works on a copy, also of a damaged database or one of an older
- * release.
+ * Inspects a stopped member's database without changing a byte, because the inspection works on a copy. The
+ * database may be damaged, or be of an older release.
  *
- * @throws {StoreError} if there is none, or a process uses it.
+ * @throws {StoreError} if there is no database, or if a process is using it.
  */
 export function inspectStore(databasePath: string): Inspection {
   refuseMissing(databasePath);
@@ -104,10 +112,10 @@ export function inspectStore(databasePath: string): Inspection {
 }
 
 /**
- * Makes a stopped member the only one of a new group, with everything in its log. It is one transaction: after a crash it has happened
- * completely or not at all.
+ * Makes a stopped member the only member of a new group, which retains everything in the member's log. The
+ * database changes in one transaction, so after a crash the recovery has happened completely or not at all.
  *
- * @throws {StoreError} if the member has no cluster, is damaged, or runs.
+ * @throws {StoreError} if the member has no cluster, if its database is damaged, or if it is running.
  */
 export function recoverGroup(input: RecoverInput): Recovered {
   refuseMissing(input.databasePath);
@@ -117,9 +125,10 @@ export function recoverGroup(input: RecoverInput): Recovered {
 }
 
 /**
- * Makes a new group with one member from a backup: a snapshot of any cluster, in an empty data directory.
+ * Creates a new group with one member in an empty data directory, from a backup. The backup is a Raft
+ * snapshot of any cluster.
  *
- * @throws {StoreError} if the snapshot is damaged, or the data directory has a member already.
+ * @throws {StoreError} if the snapshot is damaged, or if the data directory already belongs to a member.
  */
 export function restoreGroup(input: RestoreInput): Recovered {
   const { meta, clusterId: before, path } = verifySnapshot(input.snapshotPath, null);
@@ -133,7 +142,8 @@ export function restoreGroup(input: RestoreInput): Recovered {
   };
   let recovered: Recovered | null = null;
   beginStore(input.databasePath, identity, (database) => {
-    // A store installs only snapshots of its own cluster. So it has the snapshot's cluster id until that is installed.
+    // A store installs only snapshots of its own cluster. So the database has the snapshot's cluster id until
+    // the snapshot is installed.
     writeIdentity(database, { ...identity, clusterId: before });
     const store = new SqliteLogStore(database, input.rules, "beginning");
     const hard = { term: nextTerm(meta.term), vote: null, commit: meta.index };
@@ -153,7 +163,7 @@ function inspectCopy(databasePath: string, copy: string, keyPath: string): Inspe
       return look();
     } catch (error) {
       const text = messageOf(error);
-      // The reader does not know about the copy.
+      // The user does not know about the temporary copy, so the message names the original files.
       const flaw = text
         .replaceAll(copy, databasePath)
         .replaceAll(markerPathOf(copy), markerPathOf(databasePath));
@@ -184,7 +194,10 @@ const NOTHING: Contents = {
   state: null,
 };
 
-/** Everything that can be read, and (through `attempt`) everything that is damaged. */
+/**
+ * Reads everything that is readable in the database. Each check and read runs through `attempt`, which
+ * records any damage.
+ */
 function contentsOf(
   database: StoreDatabase,
   attempt: <Result>(look: () => Result) => Result | null,
@@ -249,7 +262,7 @@ function recover(
   }
 }
 
-/** Commits everything in the log. */
+/** Commits and applies every entry of the log, and moves to the next term. */
 function adopt(store: SqliteLogStore): void {
   const portion = 1000;
   const { last, hard } = store.load();
@@ -260,7 +273,10 @@ function adopt(store: SqliteLogStore): void {
   }
 }
 
-/** From here on this member decides alone. */
+/**
+ * Appends and commits a configuration in which this member is the only voter, followed by the commands of
+ * `followUp`.
+ */
 function append(store: SqliteLogStore, memberId: MemberId, followUp: FollowUp): void {
   const { last, hard } = store.load();
   const config = { voters: [memberId], outgoing: [], learners: [], learnersNext: [] };
@@ -286,8 +302,8 @@ function nextTerm(term: Term): Term {
 }
 
 /**
- * Runs `body` on a copy of the database and its marker, in a private directory that is removed afterwards. The key is not copied, and
- * never created here.
+ * Runs `body` on a copy of the database and its marker file, in a private directory that is removed
+ * afterwards. The key is not copied, and no key is ever created beside the original database.
  */
 function onCopy<Result>(databasePath: string, body: (copy: string, keyPath: string) => Result): Result {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-copy-"));
@@ -318,12 +334,16 @@ function nothingThere(databasePath: string): StoreError {
   );
 }
 
-/** The bytes that SQLite locks. Every process that has the database open holds some of them. */
+/**
+ * The range of file offsets that SQLite locks. Every process that has the database open holds a lock in this
+ * range.
+ */
 const LOCK_BYTES = { first: 0x4000_0000, last: 0x4000_0000 + 511 };
 
 /**
- * A copy of a database that is being written would look damaged. The kernel knows who holds a lock. SQLite would have to open the
- * database to find out, and that writes.
+ * Throws if a process has the database open, because a copy of a database that is being written would look
+ * damaged. The check reads the kernel's list of locks. SQLite would have to open the database to find out,
+ * and opening it writes to it.
  */
 function refuseUsed(databasePath: string): void {
   const { ino } = statSync(databasePath);

@@ -1,26 +1,39 @@
 /**
- * The space that a member goes on in when its disk is full: free pages in the database, and a WAL file that is long already. Both are taken
- * beforehand and never given back, because what is freed on a full disk goes to the program that fills it, or to root's share of ext4.
+ * Maintains the reserve, which is the disk space in which a member continues to write when its disk is full.
+ * The reserve consists of free pages in the SQLite database, and of a SQLite WAL file that is already long.
+ * Both are allocated in advance and never released, because space that is freed on a full disk goes to the
+ * program that is filling the disk, or to ext4's blocks reserved for root.
  */
 import { constants, type Database } from "bun:sqlite";
 import { rmSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isDiskFull } from "./store-error.ts";
 
-/** In the database and in its WAL each. The database is filled up when half is left, which is enough for a thousand small entries. */
+/**
+ * The size of the reserve, in the database and in its WAL file each. The database's reserve is refilled when
+ * less than half remains, which is enough for a thousand small entries.
+ */
 export const RESERVE_BYTES = 4 * 1024 * 1024;
 
-/** A disk with less than this, beyond what the reserve lacks, counts as full. */
+/**
+ * The free space that a disk must have in addition to what refilling the reserve needs. A disk with less is
+ * treated as full.
+ */
 const MARGIN_BYTES = 4 * 1024 * 1024;
 
-/** More than SQLite keeps in the smallest cache. */
+/**
+ * A transaction size that exceeds SQLite's smallest page cache, so that SQLite writes pages to the WAL before
+ * the commit.
+ */
 const SPILLED_BYTES = 256 * 1024;
 
 /**
- * Fills the reserve up, if it is low and the disk has room. No row changes. Call it between transactions.
+ * Refills the reserve if it is low and the disk has enough free space. No row changes. Call it between
+ * transactions.
  *
- * @returns whether the reserve is there, and the disk has room besides.
- * @throws errors of the disk, except that it is full.
+ * @returns whether the reserve is complete and the disk has free space besides. The result is also true if
+ * the sizes cannot be read.
+ * @throws any disk error except a full disk.
  */
 export function keepReserve(raw: Database, path: string): boolean {
   const files = lookAtFiles(path);
@@ -43,13 +56,16 @@ interface Files {
   readonly diskFreeBytes: number;
 }
 
-/** Null: the directory cannot be looked at. The open files may work all the same, and a commit finds a full disk, too. */
+/**
+ * Returns the sizes of the database and its WAL, and the disk's free space. Returns null if the directory
+ * cannot be accessed. The open files may still work in that case, and a commit detects a full disk too.
+ */
 function lookAtFiles(path: string): Files | null {
   try {
-    // Releases up to 0.3.0 keep their reserve in this file, and make it again after a downgrade.
+    // Releases up to 0.3.0 hold their reserve in this file, and create the file again after a downgrade.
     rmSync(join(dirname(path), "guacamole.ballast"), { force: true });
     const { bavail, blocks, bsize } = statfsSync(dirname(path));
-    // Some file systems tell no size.
+    // Some file systems report no size, and are assumed to have enough free space.
     const diskFreeBytes = blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
     return { databaseBytes: statSync(path).size, walBytes: walBytesOf(path), diskFreeBytes };
   } catch {
@@ -57,22 +73,28 @@ function lookAtFiles(path: string): Files | null {
   }
 }
 
-/** How much the two files have to grow. 0: the reserve is good enough. */
+/**
+ * Returns the number of bytes by which the database and its WAL must grow to refill the reserve, or 0 if the
+ * reserve is large enough.
+ */
 function lackingBytes(raw: Database, { databaseBytes, walBytes }: Files): number {
   const pragma = (name: string) => Number(raw.query(`PRAGMA ${name}`).values()[0]?.[0]);
   const pageBytes = pragma("page_size");
   const freeBytes = pragma("freelist_count") * pageBytes;
-  // Pages that only the WAL has so far take no space in the database yet.
+  // Pages that are only in the WAL so far take no space in the database file yet.
   const unwrittenBytes = Math.max(0, pragma("page_count") * pageBytes - databaseBytes);
   const inDatabase = freeBytes < RESERVE_BYTES / 2 ? RESERVE_BYTES - freeBytes : 0;
   return unwrittenBytes + inDatabase + Math.max(0, RESERVE_BYTES - walBytes);
 }
 
-/** The pages go through the WAL into the database, so both grow. */
+/**
+ * Allocates the reserve by creating and dropping a large table. The table's pages pass through the WAL into
+ * the database, so both files grow.
+ */
 function fill(raw: Database): void {
   raw.run("PRAGMA wal_checkpoint(PASSIVE)");
   const before = raw.query<{ secure_delete: number }, []>("PRAGMA secure_delete").get()?.secure_delete ?? 0;
-  // Otherwise SQLite does not write pages that are free at the commit.
+  // Without `secure_delete`, SQLite would not write the pages that are already free again at the commit.
   raw.run("PRAGMA secure_delete = ON");
   try {
     raw
@@ -88,10 +110,12 @@ function fill(raw: Database): void {
 }
 
 /**
- * Call it last before the database is closed: SQLite then leaves a WAL that holds a reserve, instead of deleting it.
+ * Makes SQLite leave a WAL file that holds a reserve on disk, instead of deleting it. Call it last before the
+ * database is closed.
  *
- * The file keeps its length but no commit. Old commits would be replayed at the next start: over a database that was replaced meanwhile,
- * or only up to a flipped bit. So all are copied into the database, and a transaction that is never committed begins the WAL anew.
+ * The WAL file must retain its length, but no commits. Old commits would be replayed at the next start,
+ * possibly over a database that was replaced meanwhile, or only up to a flipped bit. So a checkpoint copies
+ * all commits into the database, and then a transaction that is rolled back restarts the WAL.
  */
 export function keepWalAtClose(raw: Database, path: string): void {
   try {
@@ -101,12 +125,13 @@ export function keepWalAtClose(raw: Database, path: string): void {
     raw.run("BEGIN IMMEDIATE");
     raw.run(`CREATE TABLE held_space AS SELECT zeroblob(${SPILLED_BYTES})`);
     raw.run("ROLLBACK");
-    // With any limit, SQLite cuts the file that it leaves to nothing.
+    // With any size limit, SQLite would truncate the persisted WAL file to zero bytes.
     raw.run("PRAGMA journal_size_limit = -1");
     raw.fileControl(constants.SQLITE_FCNTL_PERSIST_WAL, 1);
   } catch {
-    // A damaged database or a failing disk is closed in the ordinary way, which deletes the WAL only if the database has all of it. The
-    // caller is about to report that damage, or the next start is.
+    // A damaged database, or one on a failing disk, is closed normally, which deletes the WAL only if all its
+    // commits are in the database. The error is ignored because the caller is about to report the damage, or
+    // the next start will.
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Checksums for all rows outside the log. SQLite trusts what it reads, and one flipped bit in `vote` would be a second vote in the same
- * term. So a damaged row stops the member.
+ * Checksums for all rows outside the Raft log. SQLite trusts what it reads, and one flipped bit in the column
+ * `vote` could make a member vote twice in one term. So a member with a damaged row refuses to start.
  */
 
 import type { Database } from "bun:sqlite";
@@ -27,14 +27,20 @@ export type CheckedTable = keyof typeof COVERED;
 
 const SEPARATOR = "\u0000";
 
-/** The checksum of a row: over its table's name and the covered values, in order. */
+/**
+ * Returns the checksum of a row, which covers the name of its table and the values of the `COVERED` columns,
+ * in order.
+ */
 export function rowChecksum(table: CheckedTable, ...values: readonly Value[]): number {
   let text: string = table;
   for (const value of values) text += SEPARATOR + asText(value);
   return Bun.hash.crc32(text);
 }
 
-/** Different values never give the same text: null is not the word "null", and a number is not a text of digits. */
+/**
+ * Encodes a value for the checksum. Different values never give the same text: null differs from the string
+ * "null", and a number differs from a string of digits.
+ */
 function asText(value: Value): string {
   if (typeof value === "string") return `"${value}`;
   if (value instanceof Uint8Array) return `x${Buffer.from(value).toString("hex")}`;
@@ -42,9 +48,9 @@ function asText(value: Value): string {
 }
 
 /**
- * Compares every row with its checksum, and runs SQLite's own check of the file.
+ * Runs SQLite's integrity check, and compares every row with its checksum.
  *
- * @throws {StoreError} with the first damage.
+ * @throws {StoreError} with the first damage that was found.
  */
 export function verifyRows(raw: Database, path: string): void {
   const refuse = (what: string): never => {
@@ -61,21 +67,21 @@ export function verifyRows(raw: Database, path: string): void {
       }
     }
   } catch (error) {
-    // Damage that SQLite itself reports while it reads.
+    // An error that SQLite throws while it reads is reported as damage too.
     throw error instanceof StoreError ? error : refuse(messageOf(error));
   }
 }
 
-/** "ok", or the first damage that SQLite finds, in one line. */
+/** Runs SQLite's integrity check. Returns "ok", or the first damage that SQLite finds, as one line. */
 function structureOf(raw: Database): string {
   const found = raw.query<{ integrity_check: string }, []>("PRAGMA integrity_check(1)").get();
   return found?.integrity_check.replaceAll("\n", " ") ?? "it cannot be checked";
 }
 
-/** Sets the checksum of every row: after the migration that added them, and in tests that change rows. */
+/** Recomputes the checksum of every row. Tests call this after they have changed rows directly. */
 export function sealRows(raw: Database): void {
   const present = raw.query<{ name: string }, []>("SELECT name FROM sqlite_schema").all();
-  // Later migrations add more tables.
+  // A database with an older schema lacks the tables that later migrations add.
   for (const table of tables().filter((each) => present.some(({ name }) => name === each))) {
     const update = raw.prepare<never, [number, number]>(`UPDATE ${table} SET checksum = ? WHERE rowid = ?`);
     for (const row of rowsOf(raw, table)) update.run(checksumOf(table, row), row["rowid"] as number);
@@ -87,7 +93,10 @@ function tables(): readonly CheckedTable[] {
   return Object.keys(COVERED) as CheckedTable[];
 }
 
-/** In portions, so that many events are not in memory at once. */
+/**
+ * Yields all rows of a table. They are read in batches, so that a large table such as the events is not in
+ * memory at once.
+ */
 function* rowsOf(raw: Database, table: CheckedTable): Generator<Readonly<Record<string, Value>>> {
   const portion = 512;
   const page = raw.prepare<Record<string, Value>, [number]>(

@@ -1,8 +1,10 @@
 /**
- * Encrypts values of the database with the member's key (AES-256-GCM, NIST SP 800-38D). Each value has a key of its own, derived from
- * 24 random bytes that stand before it. So the number of values is not limited, and no nonce is ever used twice with one key.
+ * Encrypts values of the database with the member's key (AES-256-GCM, NIST SP 800-38D). Each value is
+ * encrypted with a key of its own, which is derived from the member's key and a random salt that is stored
+ * with the value. So the number of values is not limited, and no nonce is ever used twice with one key.
  *
- * A value is: 1 byte version, 4 bytes that identify the key, 24 random bytes, the ciphertext, 16 bytes of tag.
+ * An encrypted value consists of a version (1 byte), an identifier of the member's key (4 bytes), the salt
+ * (24 bytes), the ciphertext, and the authentication tag (16 bytes).
  */
 import { createCipheriv, createDecipheriv, randomFillSync } from "node:crypto";
 
@@ -11,10 +13,10 @@ const SALT_AT = 5;
 const TEXT_AT = SALT_AT + 24;
 const TAG_BYTES = 16;
 const ALGORITHM = "aes-256-gcm";
-/** Each derived key uses it once. */
+/** A constant nonce is safe, because each derived key encrypts only one value. */
 const NONCE = new Uint8Array(12);
 
-/** Whether it has the form of an encrypted value. Plain JSON has not. */
+/** Checks whether a stored value has the format of an encrypted value. Plain JSON does not. */
 export function isEncrypted(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array && value.byteLength >= TEXT_AT + TAG_BYTES && value[0] === VERSION;
 }
@@ -23,14 +25,18 @@ export class RowCipher {
   readonly #key: Uint8Array;
   readonly #header: Uint8Array;
 
-  /** @param key 32 bytes. */
+  /** @param key the member's key of 32 bytes. */
   constructor(key: Uint8Array) {
     this.#key = key;
     const name = new Bun.CryptoHasher("sha256").update("guacamole store key\n").update(key).digest();
     this.#header = Uint8Array.of(VERSION, ...name.subarray(0, SALT_AT - 1));
   }
 
-  /** @param place of the value: in another place it cannot be decrypted. */
+  /**
+   * Encrypts a value.
+   * @param place the value's location in the database, which is authenticated, so that the value cannot be
+   * decrypted for another location.
+   */
   encrypt(place: string, value: Uint8Array): Uint8Array {
     const sealed = new Uint8Array(TEXT_AT + value.byteLength + TAG_BYTES);
     sealed.set(this.#header);
@@ -43,7 +49,10 @@ export class RowCipher {
     return sealed;
   }
 
-  /** Null if the value was not encrypted for this place with this key. */
+  /**
+   * Decrypts a value. Returns null if the value is damaged, or was not encrypted for this location with this
+   * key.
+   */
   decrypt(place: string, sealed: unknown): Uint8Array | null {
     if (!isEncrypted(sealed) || this.isOfOtherKey(sealed)) return null;
     const decipher = createDecipheriv(ALGORITHM, this.#derive(sealed.subarray(SALT_AT, TEXT_AT)), NONCE);
@@ -55,12 +64,12 @@ export class RowCipher {
       decipher.final();
       return value;
     } catch {
-      // The tag does not match.
+      // The authentication tag does not match.
       return null;
     }
   }
 
-  /** Whether an encrypted value was encrypted with another key. */
+  /** Checks whether a value was encrypted with another key, by the key identifier in its header. */
   isOfOtherKey(sealed: Uint8Array): boolean {
     return this.#header.some((byte, at) => sealed[at] !== byte);
   }

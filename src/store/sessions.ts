@@ -1,8 +1,10 @@
 /**
- * Sessions of clients, so that a command takes effect once if a client proposes it again without having seen an answer (Raft thesis
- * §6.3). They are part of the replicated state: every rule depends on the log only, never on a clock.
+ * Client sessions make a command take effect only once if a client proposes it again without having received
+ * the reply (Raft thesis §6.3). The sessions are part of the replicated state, so every rule depends only on
+ * the log, and never on a clock.
  *
- * All sessions are in memory (their number is limited) and written once per transaction.
+ * The number of sessions is limited, so all of them are held in memory. Their changes are written once per
+ * transaction.
  */
 import { and, asc, eq, lte, sql } from "drizzle-orm";
 import { defined } from "../base/assert.ts";
@@ -14,20 +16,27 @@ import { rowChecksum } from "./row-checksum.ts";
 import { smSession, smSessionReply } from "./schema.ts";
 import { hotStatement, upsert } from "./statement.ts";
 
-/** When another session is opened, the least recently used one is dropped. */
+/**
+ * The largest number of open sessions. When one more is opened, the least recently used session is dropped.
+ */
 export const SESSIONS_MAX = 256;
-/** A client can have this many unacknowledged answers. */
+/** The largest number of unacknowledged replies that one client can have. */
 export const OPEN_REPLIES_MAX = 1000;
 
 interface Session {
+  /** The index of the newest log entry that used the session. */
   lastIndex: LogIndex;
+  /** The sequence number up to which the client has received all replies. */
   acknowledged: number;
-  /** By sequence number, all above `acknowledged`: the outcome as JSON. */
+  /**
+   * The outcome of each unacknowledged command as JSON, by sequence number. All these numbers are above
+   * `acknowledged`.
+   */
   readonly replies: Map<number, string>;
 }
 
 export type SessionVerdict =
-  /** Apply the command, then `remember` the answer. */
+  /** The command is new in its session. The caller applies it, and then passes the outcome to `remember`. */
   | { readonly kind: "new" }
   | { readonly kind: "repeat"; readonly outcomeText: string }
   | { readonly kind: SessionRefusal };
@@ -35,7 +44,7 @@ export type SessionVerdict =
 export class Sessions {
   readonly #statements: ReturnType<typeof prepare>;
   readonly #sessions = new Map<string, Session>();
-  /** Changes of the open transaction, which `flush` writes. */
+  /** The following three fields track the changes of the open transaction, which `flush` writes. */
   readonly #dropped = new Set<string>();
   readonly #touched = new Set<string>();
   readonly #added = new Map<string, Set<number>>();
@@ -49,7 +58,7 @@ export class Sessions {
     return this.#sessions.size;
   }
 
-  /** Drops unwritten changes and reads the rows again. */
+  /** Discards the unwritten changes, and reads the sessions from the database again. */
   reload(): void {
     this.#sessions.clear();
     this.#settle();
@@ -71,20 +80,24 @@ export class Sessions {
     return { isRepeat: false };
   }
 
-  /** Decides about a command with the session `use`, in the entry `index`. */
+  /**
+   * Decides whether the command in the log entry `index` is new in its session, is a repetition, or must be
+   * refused. Also records the use of the session, and drops the replies that the client has acknowledged.
+   */
   judge(use: ClientSession, index: LogIndex): SessionVerdict {
     const session = this.#sessions.get(use.client);
     if (session === undefined) return { kind: "session-unknown" };
     session.lastIndex = index;
     this.#touched.add(use.client);
     if (use.sequence <= session.acknowledged) return { kind: "sequence-acknowledged" };
-    // A client that requests an answer does not have it, whatever it has acknowledged.
+    // A client that asks for a reply does not have that reply, whatever it claims to have acknowledged.
     this.#acknowledge(session, Math.min(use.acknowledged, use.sequence - 1));
     const outcomeText = session.replies.get(use.sequence);
     if (outcomeText !== undefined) return { kind: "repeat", outcomeText };
     return { kind: session.replies.size >= OPEN_REPLIES_MAX ? "session-full" : "new" };
   }
 
+  /** Stores a command's outcome in its session, so that a repetition of the command gets the same outcome. */
   remember({ client, sequence }: ClientSession, outcomeText: string): void {
     const session = defined(this.#sessions.get(client), "only an open session has answers");
     session.replies.set(sequence, outcomeText);
@@ -92,7 +105,7 @@ export class Sessions {
     this.#added.set(client, added.add(sequence));
   }
 
-  /** Writes the changes in the caller's transaction. */
+  /** Writes the changed sessions and replies in the caller's transaction. */
   flush(): void {
     const { dropReplies, dropSession, forget, writeSession, addReply } = this.#statements;
     for (const client of this.#dropped) {
@@ -114,7 +127,7 @@ export class Sessions {
     for (const [client, sequences] of this.#added) {
       for (const sequence of sequences) {
         const outcome = this.#sessions.get(client)?.replies.get(sequence);
-        // It was acknowledged within the same transaction, or its session is gone.
+        // The reply was acknowledged within the same transaction, or its session was dropped.
         if (outcome === undefined) continue;
         addReply.run(client, sequence, outcome, rowChecksum("sm_session_reply", client, sequence, outcome));
       }

@@ -1,9 +1,10 @@
 /**
- * The file format of snapshots: one JSON text per line. The first line is the header, the last one has the SHA-256 of all others, and
- * between them are the rows of the state machine. The same state gives the same bytes on every member, so one member can continue a
- * transfer that another has started.
+ * The file format of Raft snapshots, which has one JSON text per line. The first line is the header, the last
+ * line has the SHA-256 of all other lines, and between them are the rows of the state machine. The same state
+ * gives the same bytes on every member, so one member can continue a transfer that another member has
+ * started.
  *
- * The same code reads a file twice: first to verify it, then to install it.
+ * The same code reads a file twice: first to verify it, and then to install it.
  */
 
 import { closeSync, openSync, readSync, statSync } from "node:fs";
@@ -15,18 +16,21 @@ import type { SnapshotRecord } from "./snapshot-rows.ts";
 import { StoreError } from "./store-error.ts";
 
 const FORMAT = "guacamole-snapshot";
-/** A reader refuses newer versions, because it must not ignore what it does not know. */
+/**
+ * The version of the file format. A reader refuses newer versions, because it must not ignore data that it
+ * does not understand.
+ */
 const VERSION = 1;
 
 const CHUNK_BYTES = 256 * 1024;
 
-/** A complete file. */
+/** The description of a complete snapshot file. */
 export interface SnapshotFile {
   readonly path: string;
   readonly meta: SnapshotMeta;
   readonly clusterId: ClusterId;
   readonly bytes: number;
-  /** Of the whole file, hexadecimal. */
+  /** The SHA-256 of the whole file, in hexadecimal. */
   readonly sha256: string;
 }
 
@@ -35,18 +39,22 @@ export interface SnapshotHeader {
   readonly index: LogIndex;
   readonly term: Term;
   readonly config: PlacedConfig;
-  /** The hash chain of the log at `index`, hexadecimal. */
+  /** The chain hash of the log entry at `index`, in hexadecimal. */
   readonly chain: string;
-  /** Hexadecimal. Null before the first hash. */
+  /**
+   * The hash of the state machine at `index`, in hexadecimal (see `state-hash.ts`). Null if the cluster state
+   * does not exist yet.
+   */
   readonly stateHash: string | null;
 }
 
+/** The last line of a snapshot file: the number of rows, and the SHA-256 of all earlier lines. */
 interface Trailer {
   readonly records: number;
   readonly sha256: string;
 }
 
-/** Writes atomically: `path` is complete or missing. */
+/** Writes a snapshot file atomically, so that `path` never holds a partial snapshot. */
 export function writeSnapshotFile(
   path: string,
   header: SnapshotHeader,
@@ -88,10 +96,11 @@ export function writeSnapshotFile(
 }
 
 /**
- * Reads a snapshot from end to end.
+ * Verifies a snapshot file by reading it from start to end.
  *
- * @param clusterId of the snapshot; null: any.
- * @throws {StoreError} if it is no snapshot, is damaged, is of another cluster, or was written by a newer version.
+ * @param clusterId the cluster to which the snapshot must belong, or null to accept any cluster.
+ * @throws {StoreError} if the file is not a snapshot, is damaged, belongs to another cluster, or was written
+ * by a newer version.
  */
 export function verifySnapshot(path: string, clusterId: ClusterId | null): SnapshotFile {
   const whole = new Bun.CryptoHasher("sha256");
@@ -101,9 +110,11 @@ export function verifySnapshot(path: string, clusterId: ClusterId | null): Snaps
 }
 
 /**
- * The header, and the rows one by one. The checksum is verified only after the last row: do not keep anything before that.
+ * Returns a snapshot's header, and a generator of its rows. The checksum is verified only after the last row,
+ * so the caller must not commit anything before the generator is done.
  *
- * @throws {StoreError} see `verifySnapshot`. Errors of rows and checksum are thrown when they are read.
+ * @throws {StoreError} in the same cases as `verifySnapshot`. The generator throws the errors of the rows and
+ * the checksum when it reaches them.
  */
 export function readSnapshot(
   path: string,
@@ -121,7 +132,7 @@ export function readSnapshot(
     }
     return { header, records: recordsOf(path, lines, new Bun.CryptoHasher("sha256").update(line)) };
   } catch (error) {
-    // Nobody reads on, so the file is closed.
+    // No caller will read the remaining lines, so the generator is finished, which closes the file.
     lines.return(undefined);
     throw error;
   }
@@ -180,7 +191,7 @@ function isPlacedConfig(value: unknown): value is PlacedConfig {
   return Number.isSafeInteger(index) && [voters, outgoing, learners, learnersNext].every(Array.isArray);
 }
 
-/** The fields of each kind of record. */
+/** The types of the fields of each kind of record. */
 const FORMS: Readonly<Record<SnapshotRecord[0], readonly string[]>> = {
   state: ["string"],
   event: ["number", "string"],
@@ -198,7 +209,10 @@ function isRecord(value: readonly unknown[]): value is SnapshotRecord {
   );
 }
 
-/** Each line with its line break. A last one without it does not count. */
+/**
+ * Yields each line of the file with its line break. A last line without a line break means that the file is
+ * truncated, and throws.
+ */
 function* readLines(path: string, onChunk: (chunk: Uint8Array) => void): Generator<Uint8Array, undefined> {
   const file = openToRead(path);
   try {
@@ -237,7 +251,7 @@ function parse(line: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(line));
   } catch {
-    // Not JSON: the caller decides what that means.
+    // The line is not JSON. The caller decides which error to report.
     return null;
   }
 }

@@ -1,4 +1,7 @@
-/** Reads and writes the rows of the state machine, in an order that is equal on every member. */
+/**
+ * Reads the rows of the state machine for a snapshot, in the same order on every member, and replaces the
+ * rows with those of a snapshot.
+ */
 import { asc, gt, sql } from "drizzle-orm";
 import type { SQLiteTable } from "drizzle-orm/sqlite-core";
 import { unreachable } from "../base/assert.ts";
@@ -7,7 +10,10 @@ import { rowChecksum } from "./row-checksum.ts";
 import { smEvent, smPart, smReply, smSession, smSessionReply, smState } from "./schema.ts";
 import { readStateText, replaceState } from "./state-row.ts";
 
-/** One row. JSON columns stay text, so that they are restored letter for letter. */
+/**
+ * One row of the state machine in a snapshot. JSON columns remain text, so that they are restored byte for
+ * byte.
+ */
 export type SnapshotRecord =
   | readonly ["state", state: string]
   | readonly ["event", id: number, event: string]
@@ -15,7 +21,7 @@ export type SnapshotRecord =
   | readonly ["session", client: string, lastIndex: number, acknowledged: number]
   | readonly ["session-reply", client: string, sequence: number, outcome: string];
 
-/** Rows are read in portions, so that memory use does not grow with their number. */
+/** The number of events that are read at once, so that memory use does not grow with the number of events. */
 const PORTION = 256;
 
 export function* readRows(database: StoreDatabase): Generator<SnapshotRecord> {

@@ -1,4 +1,7 @@
-/** A migration, imported as text, so that it is part of the compiled binary. */
+/**
+ * Declares that a migration's `.sql` file is imported as text, so that the SQL is part of the compiled
+ * binary.
+ */
 declare module "*.sql" {
   const text: string;
   export default text;

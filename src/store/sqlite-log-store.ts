@@ -1,6 +1,11 @@
 /**
- * Raft's log store: one SQLite file, one transaction per batch. After a crash the file holds a prefix of the committed batches, each
- * complete: log, votes, state machine and applied index always match.
+ * Raft's log store, which is one SQLite file. Each batch is one transaction that contains everything that
+ * belongs together: the term and vote, the log entries, the state machine and the applied index.
+ *
+ * After a crash the file holds a prefix of the committed batches, each of them complete, so these parts
+ * always match. A batch with entries, a new term or vote, or a snapshot is synced before `commit` returns. A
+ * full disk undoes one batch, and the store can continue. After any other disk error the store accepts no
+ * more writes, because nobody knows what is on disk.
  */
 import type { Statement } from "bun:sqlite";
 import { assert, defined } from "../base/assert.ts";
@@ -32,14 +37,20 @@ import { type Rules, StateMachine } from "./state-machine.ts";
 import { DiskFullError, isDiskFull, REJOIN, StoreError } from "./store-error.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
 
-/** The present end of the log. It is replaced after a transaction is durable, or read again from disk. */
+/**
+ * The store's in-memory summary of the log on disk. A transaction updates the summary as it writes, and the
+ * earlier summary is restored if a full disk undoes the transaction.
+ */
 interface Position {
+  /** The last entry that was compacted away. The log starts after this entry. */
   floor: EntryId;
   floorConfig: PlacedConfig | null;
+  /** The chain hash of the floor entry. */
   floorChain: Uint8Array;
-  /** Above the floor, ascending. */
+  /** The configurations in the log above the floor, in ascending order. */
   configs: readonly PlacedConfig[];
   last: EntryId;
+  /** The chain hash of the log's last entry. */
   lastChain: Uint8Array;
   applied: LogIndex;
   hard: HardState;
@@ -54,12 +65,14 @@ export class SqliteLogStore implements LogStore {
   readonly #promotableFrom: LogIndex;
   #at: Position;
   #isSyncing = true;
-  /** Commits since the last one that was synced. */
+  /** The number of commits since the last synced commit. */
   #unsyncedCount = 0;
   #isBroken = false;
 
   /**
-   * @param expected `beginning` only while the first entries are being written.
+   * Verifies the database and loads its state.
+   * @param expected `beginning` only while a new database's first entries are being written, and otherwise
+   * `history`.
    * @throws {StoreError} if the database has no identity, or is damaged.
    */
   constructor(database: StoreDatabase, rules: Rules, expected: "history" | "beginning" = "history") {
@@ -84,32 +97,40 @@ export class SqliteLogStore implements LogStore {
     return this.#at.applied;
   }
 
-  /** 0: there is no event yet. */
+  /** The id of the newest event, or 0 if there is no event yet. */
   get lastEventId(): number {
     return this.#machine.lastEventId;
   }
 
-  /** The number of open sessions, for people. */
+  /** The number of open client sessions, for diagnostics. */
   get sessionCount(): number {
     return this.#machine.sessionCount;
   }
 
-  /** The hash of everything that was applied so far. Null before the first one. */
+  /**
+   * Returns the hash of everything that was applied so far, or null if the cluster state does not exist yet.
+   */
   stateHash(): StateHash | null {
     return this.#machine.stateHash();
   }
 
-  /** The hash after `index`. Null: not known (any more). */
+  /**
+   * Returns the state hash after the entry `index` was applied, or null if that hash is not among the recent
+   * ones.
+   */
   stateHashAt(index: LogIndex): string | null {
     return this.#machine.stateHashAt(index);
   }
 
-  /** Events after `afterId`, oldest first. */
+  /** Returns up to `countMax` events after `afterId`, oldest first. */
   readEvents(afterId: number, countMax: number): readonly StoredEvent[] {
     return this.#machine.readEvents(afterId, countMax);
   }
 
-  /** The outcome of the command with this id, if it is among the latest applied ones. Otherwise null. */
+  /**
+   * Returns the outcome of the command with this id if it is among the latest applied commands, and otherwise
+   * null.
+   */
   outcomeOf(commandId: string): Outcome | null {
     return this.#machine.outcomeOf(commandId);
   }
@@ -122,7 +143,8 @@ export class SqliteLogStore implements LogStore {
   read(first: LogIndex, countMax: number, bytesMax: number): readonly Entry[] {
     const entries: Entry[] = [];
     let bytes = 0;
-    // In portions: the first entries of a large log must not need all of it in memory.
+    // The rows are read in small batches, so that reading the first entries of a large log does not load all
+    // of the log into memory.
     while (entries.length < countMax) {
       const portion = Math.min(countMax - entries.length, 64);
       const rows = this.#statements.readLog.all(first + entries.length, portion);
@@ -147,8 +169,10 @@ export class SqliteLogStore implements LogStore {
   }
 
   /**
-   * @throws {DiskFullError} if the disk is full: nothing of the batch was stored, and the store can continue.
-   * @throws any other error of the disk. Then this store accepts nothing more, and the process must end.
+   * Stores a batch in one transaction (see `LogStore.commit`).
+   * @throws {DiskFullError} if the disk is full. Nothing of the batch was stored then, and the store can
+   * continue.
+   * @throws any other disk error. The store accepts no more writes then, and the process must exit.
    */
   commit(batch: StoreBatch): readonly Applied[] {
     const { snapshot, entries, hard, mustSync } = batch;
@@ -166,11 +190,14 @@ export class SqliteLogStore implements LogStore {
     });
   }
 
-  /** @throws {DiskFullError} and others, like `commit`. */
+  /**
+   * Removes the applied entries up to `upTo`, and returns the new floor.
+   * @throws {DiskFullError} and other disk errors, as `commit` does.
+   */
   compact(upTo: LogIndex): EntryId {
     assert(upTo <= this.#at.applied, "only what is applied is compacted away");
     if (upTo <= this.#at.floor.index) return this.#at.floor;
-    // A power failure may undo a compaction without harm.
+    // A compaction is not synced, because a power failure may undo it without harm.
     return this.#transact(false, () => {
       const { configs, floorConfig } = this.#at;
       const { term, chain } = this.#placeInLog(upTo);
@@ -187,10 +214,10 @@ export class SqliteLogStore implements LogStore {
   }
 
   /**
-   * Writes the state machine at the applied index into a file, with the same bytes on every member. It blocks until the file is
-   * durable.
+   * Writes a snapshot of the state machine at the applied index into a file, with the same bytes on every
+   * member. The call blocks until the file is durable.
    *
-   * @throws {DiskFullError} if the disk is full. An existing file stays.
+   * @throws {DiskFullError} if the disk is full. An existing file at `path` is unchanged then.
    */
   writeSnapshot(path: string): SnapshotFile {
     const { applied, configs, floorConfig } = this.#at;
@@ -211,14 +238,20 @@ export class SqliteLogStore implements LogStore {
     }
   }
 
-  /** On a full disk: the next commits use the space of the WAL again. */
+  /**
+   * Runs a checkpoint on a full disk, so that the next commits reuse the space that SQLite's WAL file already
+   * has.
+   */
   reuseSpace(): void {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#sync(true);
     rewindWal(this.#database.raw);
   }
 
-  /** Fills up the space that the store holds for a full disk. @returns whether it is there, and the disk has room besides. */
+  /**
+   * Refills the disk space that the store reserves for a full disk (see `reserve.ts`).
+   * @returns whether the reserve is complete and the disk has free space besides.
+   */
   keepReserve(): boolean {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#sync(true);
@@ -228,7 +261,7 @@ export class SqliteLogStore implements LogStore {
     return hasRoom;
   }
 
-  /** Closes the database. Call nothing afterwards. */
+  /** Closes the database. No method may be called afterwards. */
   close(): void {
     this.#isBroken = true;
     this.#database.close();
@@ -238,7 +271,8 @@ export class SqliteLogStore implements LogStore {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#isBroken = true;
     const { raw } = this.#database;
-    // A new database is created in one transaction, with its identity.
+    // A caller may have opened a transaction already, as when a new database is created together with its
+    // identity. That caller then commits or rolls back.
     const isPart = raw.inTransaction;
     const before = { ...this.#at };
     try {
@@ -266,14 +300,16 @@ export class SqliteLogStore implements LogStore {
   }
 
   /**
-   * Whether commits are synced. Without a sync, a power failure undoes the latest commits, never one in between: the WAL is read up to
-   * its first damaged page. Only a few commits in a row are not synced, so that more missing ones can be recognised as damage
-   * (`wal-check.ts`).
+   * Sets whether the next commits are synced. A power failure can undo the latest unsynced commits, but never
+   * an earlier commit without the later ones, because SQLite reads its WAL only up to the first damaged page.
+   * At most `UNSYNCED_COMMITS_MAX` commits in a row are unsynced, so that the loss of more commits can be
+   * recognised as damage (`wal-check.ts`).
    */
   #sync(isAsked: boolean): void {
     const mustSync = isAsked || this.#unsyncedCount >= UNSYNCED_COMMITS_MAX;
     if (mustSync === this.#isSyncing) return;
-    // Not prepared: SQLite executes this pragma while it prepares the statement, and only then.
+    // This statement is not prepared once and reused, because SQLite executes the pragma only while it
+    // prepares the statement.
     this.#database.raw.run(`PRAGMA synchronous = ${mustSync ? "FULL" : "NORMAL"}`);
     this.#isSyncing = mustSync;
   }
@@ -326,7 +362,10 @@ export class SqliteLogStore implements LogStore {
     return replies;
   }
 
-  /** Removes entries from the first conflicting index on, and appends new ones. */
+  /**
+   * Appends the entries that the log does not have yet, after removing the existing entries from the first
+   * conflicting index on.
+   */
   #append(entries: readonly Entry[]): void {
     const { floor, last } = this.#at;
     const first = defined(entries[0], "an append has an entry");
@@ -365,7 +404,9 @@ export class SqliteLogStore implements LogStore {
   }
 }
 
-/** The entry was intact when the member started. */
+/**
+ * Returns the error for an entry that cannot be decrypted, although it was intact when the member started.
+ */
 function damagedEntry({ path }: StoreDatabase, index: number): StoreError {
   return new StoreError(
     `entry ${index} of the Raft log in ${path} is not what was written. Do not repair it by hand: ${REJOIN}`,

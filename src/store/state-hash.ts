@@ -1,24 +1,31 @@
 /**
- * One hash per applied entry, over everything that the entry did, chained to the previous one. Two members with the same hash at the
- * same index have applied the same. So a member with a different state is found.
+ * Computes one hash for each applied entry. The hash covers everything that the entry did, and is chained to
+ * the previous hash. Two members with the same hash at the same index have applied the same changes, so
+ * comparing hashes finds a member whose state differs.
  *
- * The chain starts with the entry that forms the cluster, with the hash of the whole state.
+ * The chain starts at the entry that forms the cluster, with a hash of the whole cluster state.
  */
 
 import type { LogIndex } from "../base/ids.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry } from "../raft/engine/message.ts";
 
-/** A part of the state that an entry changed: its name, and its JSON. Null: it was removed. */
+/**
+ * A top-level field ("part") of the cluster state that an entry has changed: the field's name, and its value
+ * as JSON. The JSON is null if the field was removed.
+ */
 export type ChangedPart = readonly [name: string, json: string | null];
 
 export interface StateHash {
   readonly index: LogIndex;
-  /** Hexadecimal. */
+  /** The state hash after the entry `index` was applied, in hexadecimal. */
   readonly hash: string;
 }
 
-/** How many of the latest hashes are kept, because members are never at exactly the same index. */
+/**
+ * The number of recent hashes that are retained. Members are rarely at exactly the same index, so comparing
+ * them needs the hashes of earlier indexes too.
+ */
 export const HASHES_MAX = 1024;
 
 export class StateHashChain {
@@ -37,7 +44,7 @@ export class StateHashChain {
     return this.#hash !== null;
   }
 
-  /** As stored beside the applied index. */
+  /** The latest hash, in the form in which it is stored beside the applied index. */
   get bytes(): Uint8Array | null {
     return this.#hash;
   }
@@ -46,14 +53,20 @@ export class StateHashChain {
     return this.#hash === null ? null : { index: this.#index, hash: hexadecimal(this.#hash) };
   }
 
-  /** Null: not known (any more, or since the start of this process). */
+  /**
+   * Returns the hash after the entry `index`, in hexadecimal. Returns null if that entry is not applied yet,
+   * or if its hash is too old or dates from before this process loaded the state.
+   */
   at(index: LogIndex): string | null {
     if (this.#hash === null || index > this.#index || index <= this.#index - HASHES_MAX) return null;
     const hash = this.#recent[index % HASHES_MAX];
     return hash === undefined ? null : hexadecimal(hash);
   }
 
-  /** The first entry of the chain was applied: starts it with `parts`, the whole state. */
+  /**
+   * Starts the chain with a hash of `parts`, the whole cluster state after `entry`. While there is no cluster
+   * state, only the index advances.
+   */
   begin(entry: Entry, state: ClusterState | null, parts: () => readonly ChangedPart[]): void {
     this.#index = entry.index;
     if (state === null) return;
@@ -62,9 +75,9 @@ export class StateHashChain {
   }
 
   /**
-   * An entry was applied.
+   * Extends the chain by an entry that was applied.
    *
-   * @param texts its answer and its events, each as JSON.
+   * @param texts the entry's reply and its events, each as JSON.
    */
   advance(entry: Entry, texts: readonly string[], changed: readonly ChangedPart[]): void {
     if (this.#hash === null) return;
@@ -81,7 +94,10 @@ export class StateHashChain {
   }
 }
 
-/** The state as JSON texts of its parts, so that unchanged ones are not serialised again. */
+/**
+ * Caches the JSON text of each top-level field ("part") of the cluster state, so that unchanged parts are not
+ * serialised again.
+ */
 export class StateText {
   #state: ClusterState | null = null;
   readonly #parts = new Map<string, string>();
@@ -90,7 +106,7 @@ export class StateText {
     this.replace(state);
   }
 
-  /** Takes over the next state. Returns the changed parts as JSON, by name. */
+  /** Updates the cache to a new cluster state. Returns the changed parts as JSON, sorted by name. */
   replace(state: ClusterState | null): readonly ChangedPart[] {
     if (state === this.#state) return [];
     const before = (this.#state ?? {}) as Readonly<Record<string, unknown>>;
@@ -113,13 +129,13 @@ export class StateText {
     return changed.sort(byName);
   }
 
-  /** All parts, by name. */
+  /** All parts of the cluster state, sorted by name. */
   get parts(): readonly ChangedPart[] {
     return [...this.#parts].sort(byName);
   }
 }
 
-/** Joins these parts to one JSON object, in their order. */
+/** Joins the parts into the text of one JSON object, in the given order. */
 export function textOfParts(parts: readonly ChangedPart[]): string {
   return `{${parts.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }
@@ -128,7 +144,10 @@ function named(parts: readonly ChangedPart[]): readonly string[] {
   return parts.map(([name, json]) => `${name} ${json ?? "is gone"}`);
 }
 
-/** The JSON texts contain no line breaks, so two different lists never give the same text. */
+/**
+ * Joins the texts into the input of a hash, one per line. The texts contain no line breaks, so two different
+ * lists never give the same input.
+ */
 function lines(texts: readonly string[]): string {
   return `${texts.join("\n")}\n`;
 }

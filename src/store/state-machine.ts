@@ -1,7 +1,12 @@
 /**
- * The replicated state: the cluster state, its events, the answers to the latest commands, and the sessions. It runs in the log store's
- * transaction, in memory first. `flush` writes the rows once per transaction, however many entries were applied. If the transaction
- * fails, `reload` returns to the stored rows.
+ * Raft's replicated state machine. It holds the cluster state, its events, the outcomes of the latest
+ * commands, and the client sessions. Every member applies the same entries with the same pure rules, so all
+ * members have the same state at the same index. A repeated command gets its earlier outcome, and does not
+ * take effect again.
+ *
+ * Entries are applied inside the log store's transaction, at first only in memory. `flush` writes the rows
+ * once per transaction, however many entries were applied. If the transaction fails, `reload` returns to the
+ * stored rows.
  */
 import { asc, gt, lte, sql } from "drizzle-orm";
 import { unreachable } from "../base/assert.ts";
@@ -20,7 +25,7 @@ import { type ChangedPart, type StateHash, StateHashChain, StateText } from "./s
 import { readState, StateRows } from "./state-row.ts";
 import { hotStatement } from "./statement.ts";
 
-/** The rules for commands, as pure functions. */
+/** The pure function that applies a command to the cluster state. */
 export interface Rules {
   apply(
     state: ClusterState | null,
@@ -32,12 +37,18 @@ export interface Rules {
   };
 }
 
-/** A repeated command is recognised by its id within this many others. */
+/**
+ * The number of recent commands whose outcomes are retained. A repetition of one of these commands is
+ * recognised by its id.
+ */
 export const REPLIES_MAX = 1000;
-/** Older events are removed. */
+/** The number of events that are retained. Older events are removed. */
 export const EVENTS_MAX = 10_000;
 
-/** What an entry did, as far as the state hash covers it. */
+/**
+ * The result of applying a command entry. `texts` are the texts that the state hash covers, such as the
+ * outcome and the events as JSON.
+ */
 interface Effect {
   readonly reply: CommandReply;
   readonly texts: readonly string[];
@@ -86,7 +97,10 @@ export class StateMachine {
     return this.#sessions.count;
   }
 
-  /** As stored beside the applied index. Null before the first hash. */
+  /**
+   * The latest state hash, in the form in which it is stored beside the applied index. Null until the cluster
+   * state exists.
+   */
   get hashBytes(): Uint8Array | null {
     return this.#hash.bytes;
   }
@@ -99,7 +113,10 @@ export class StateMachine {
     return this.#hash.at(index);
   }
 
-  /** Reads all rows again: after a rollback, and after a snapshot was installed. */
+  /**
+   * Reads the state machine from its rows again. This is needed after a rollback, and after a snapshot was
+   * installed.
+   */
   reload(applied: LogIndex, stateHash: Uint8Array | null): void {
     this.#state = readState(this.#database);
     this.#storedState = this.#state;
@@ -118,7 +135,10 @@ export class StateMachine {
     this.#newEvents = [];
   }
 
-  /** Applies one committed entry. Null for Raft's own entries. */
+  /**
+   * Applies one committed entry in memory, and returns the reply. Returns null for Raft's own entries, which
+   * are not commands.
+   */
   apply(entry: Entry): CommandReply | null {
     const effect = entry.kind === "command" ? this.#carryOut(entry, decodeEntry(entry.data)) : null;
     if (this.#hash.isRunning) {
@@ -129,7 +149,7 @@ export class StateMachine {
     return effect?.reply ?? null;
   }
 
-  /** Writes the changes, as the last step of the transaction. */
+  /** Writes the changes since the last flush to the database, as the last step of the transaction. */
   flush(): void {
     const { addEvent, forgetEvents, addReply, forgetReplies } = this.#statements;
     if (this.#newEvents.length > 0) {
@@ -141,7 +161,8 @@ export class StateMachine {
     }
     if (this.#newReplies.length > 0) {
       const upTo = this.#lastReply - REPLIES_MAX;
-      // This must come first, so that an id that was forgotten and is used again is not there twice.
+      // Old outcomes must be deleted first, so that a command id that has expired and is used again is not in
+      // the table twice.
       if (upTo > 0) forgetReplies.run(upTo);
       for (const { id, commandId, text } of this.#newReplies)
         if (id > upTo) addReply.run(id, commandId, text, rowChecksum("sm_reply", id, commandId, text));
@@ -155,13 +176,15 @@ export class StateMachine {
     }
   }
 
-  /** Events after `afterId`, oldest first. */
+  /** Returns up to `countMax` events after `afterId`, oldest first. */
   readEvents(afterId: number, countMax: number): readonly StoredEvent[] {
     const rows = this.#statements.readEvents.all({ afterId, countMax });
     return rows.map((row) => ({ ...(JSON.parse(row.event) as ClusterEvent), id: row.id }));
   }
 
-  /** The outcome of the command with this id, if it is among the latest. Otherwise null. */
+  /**
+   * Returns the outcome of the command with this id if it is among the latest commands, and otherwise null.
+   */
   outcomeOf(commandId: string): Outcome | null {
     const text = this.#replies.get(commandId);
     return text === undefined ? null : (JSON.parse(text) as Outcome);
@@ -208,7 +231,10 @@ export class StateMachine {
     }
   }
 
-  /** Applies the rules, unless a command with this id was answered before. */
+  /**
+   * Applies a command with the rules, unless a command with the same id is among the latest commands. A
+   * repeated command gets its earlier outcome.
+   */
   #once(command: Command, session: ClientSession | null): Effect {
     const before = this.#replies.get(command.id);
     if (before !== undefined) return repeated(command, before, session);

@@ -1,6 +1,7 @@
 /**
- * The rows of the cluster state: one for the state, and one for each long part. So a change costs only the parts that it changes, not
- * thousands of rules and declared roles beside them.
+ * Stores the cluster state in rows. Each long top-level field ("part") has a row of its own, and all other
+ * parts share the main row. So a change rewrites only the main row and the long parts that it changes, and
+ * not thousands of unchanged rules and declared roles.
  */
 import { eq, sql } from "drizzle-orm";
 import type { ClusterState } from "../cluster/state.ts";
@@ -12,13 +13,16 @@ import { type ChangedPart, StateText, textOfParts } from "./state-hash.ts";
 import { hotStatement } from "./statement.ts";
 import { REJOIN, StoreError } from "./store-error.ts";
 
-/** Characters of JSON. A shorter part costs less within the main row than in one of its own. */
+/**
+ * The length of JSON from which a part gets a row of its own. A shorter part is cheaper to write within the
+ * main row.
+ */
 const LONG_FROM = 4_096;
 
 export class StateRows {
   readonly #database: StoreDatabase;
   readonly #statements: ReturnType<typeof prepare>;
-  /** The long parts as they are stored, by name. */
+  /** The JSON of the long parts as they are stored in the database, by name. */
   #long: ReadonlyMap<string, string>;
 
   constructor(database: StoreDatabase) {
@@ -27,12 +31,18 @@ export class StateRows {
     this.#long = readLongParts(database);
   }
 
-  /** Reads the rows again: after a rollback, and after a snapshot was installed. */
+  /**
+   * Reads the long parts from the database again. This is needed after a rollback, and after a snapshot was
+   * installed.
+   */
   reload(): void {
     this.#long = readLongParts(this.#database);
   }
 
-  /** @param parts all parts of the state. */
+  /**
+   * Writes the main row and the long parts that have changed.
+   * @param parts all parts of the cluster state, not only the changed ones.
+   */
   write(parts: readonly ChangedPart[]): void {
     const { writeState, writePart, forgetPart } = this.#statements;
     const long = new Map(
@@ -54,7 +64,10 @@ export class StateRows {
   }
 }
 
-/** The stored cluster state. Null before the first command. @throws {StoreError} if it is damaged. */
+/**
+ * Reads the stored cluster state, or returns null before the first command.
+ * @throws {StoreError} if a row is damaged.
+ */
 export function readState(database: StoreDatabase): ClusterState | null {
   const row = database.drizzle.select({ state: smState.state }).from(smState).get();
   if (row === undefined) return null;
@@ -63,13 +76,16 @@ export function readState(database: StoreDatabase): ClusterState | null {
   return { ...short, ...Object.fromEntries(long) };
 }
 
-/** The same as JSON. Equal states give equal texts. */
+/**
+ * Reads the stored cluster state as JSON text with its parts sorted by name, so that equal states give equal
+ * texts.
+ */
 export function readStateText(database: StoreDatabase): string | null {
   const state = readState(database);
   return state === null ? null : textOfParts(new StateText(state).parts);
 }
 
-/** Replaces the stored state. */
+/** Replaces the stored cluster state with the state in this JSON text. */
 export function replaceState(database: StoreDatabase, text: string): void {
   new StateRows(database).write(new StateText(JSON.parse(text) as ClusterState).parts);
 }

@@ -1,6 +1,7 @@
 /**
- * Statements for frequent use: Drizzle writes the SQL from the schema once, and SQLite runs it with plain values. (Drizzle's own
- * prepared statements take seven times as long, mostly to fill in the values.)
+ * Prepares SQL statements that run frequently. Drizzle generates the SQL from the schema once, and SQLite
+ * then runs it directly with plain values. Drizzle's own prepared statements take seven times as long, mostly
+ * to fill in the values.
  */
 import type { Database, SQLQueryBindings, Statement } from "bun:sqlite";
 import { getTableColumns, Param, Placeholder, sql } from "drizzle-orm";
@@ -13,9 +14,10 @@ interface Query {
 }
 
 /**
- * Prepares a statement of Drizzle's. Rows have the names of the *columns*.
+ * Prepares a Drizzle query as a plain SQLite statement. The fields of a result row have the names of the SQL
+ * *columns*, not the names in Drizzle's schema.
  *
- * @param names of the placeholders, in the order of the values.
+ * @param names the names of the query's placeholders, in the order in which the values are passed.
  */
 export function hotStatement<Values extends SQLQueryBindings[], Row = never>(
   raw: Database,
@@ -29,7 +31,8 @@ export function hotStatement<Values extends SQLQueryBindings[], Row = never>(
 }
 
 /**
- * Inserts a row, or replaces the one with the same key. The values are in the order of the table's columns.
+ * Prepares a statement that inserts a row, or updates the row with the same key. The values are passed in the
+ * order of the table's columns.
  *
  * @param key the column that is the primary key.
  */

@@ -1,13 +1,22 @@
-/** The way out for a member whose own files are lost. A reader must not take the directory for PostgreSQL's. */
+/**
+ * The remedy for a member whose own files are lost or damaged, as the end of an error message. The text
+ * stresses which data directory to empty, so that the user does not empty PostgreSQL's.
+ */
 export const REJOIN =
   "run 'guacamole member replace NAME' on another member, empty guacamole's own data-dir on this host (not PostgreSQL's), start guacamole, and run the 'guacamole join' command that was printed";
 
-/** The database or the marker is damaged or does not fit. The message says what was found and what to do. */
+/**
+ * The error for a database, marker file, key or snapshot that is damaged, unusable or does not belong to this
+ * member. The message says what was found and what to do.
+ */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";
 }
 
-/** The disk is full. The transaction was undone, and the store can continue: in its reserve, until there is space. */
+/**
+ * The error for a full disk. The transaction was rolled back, and the store can continue in its reserved
+ * space (`reserve.ts`) until the disk has free space again.
+ */
 export class DiskFullError extends StoreError {
   override readonly name = "DiskFullError";
 
@@ -17,8 +26,9 @@ export class DiskFullError extends StoreError {
 }
 
 /**
- * Whether the disk is full. SQLite has undone the transaction then; any other error of the disk is final. (If the kernel notices a full
- * disk only at the sync, SQLite reports an I/O error, and it counts as one.)
+ * Checks whether an error means that the disk is full. SQLite has rolled the transaction back in that case,
+ * whereas any other disk error is fatal. If the kernel notices a full disk only at the sync, SQLite reports
+ * an I/O error, which is fatal too.
  */
 export function isDiskFull(error: unknown): boolean {
   return (

@@ -1,6 +1,7 @@
 /**
- * The key that encrypts secrets in the database: the CA's private key, and passwords in rules for connections. Each member has its own,
- * in a file beside its database. The file can be a symbolic link to where the host keeps secrets.
+ * Reads and creates the key that encrypts the secrets in the member's database, such as the CA's private key
+ * and the passwords in `pg_hba.conf` rules. Each member has its own key, in a file beside its database. The
+ * file can be a symbolic link to wherever the host stores secrets.
  */
 
 import { randomBytes } from "node:crypto";
@@ -13,7 +14,10 @@ import { REJOIN, StoreError } from "./store-error.ts";
 
 export const KEY_BYTES = 32;
 
-/** The key, if its file is a link to where somebody else keeps it. Null: it is the member's own, and stays. */
+/**
+ * Returns the key in hexadecimal if the key file is a symbolic link, whose target may disappear when the
+ * member's service stops. Returns null for an ordinary file, which remains readable, and for a missing key.
+ */
 export function keyKeptElsewhere(path: string): string | null {
   const link = lstatSync(path, { throwIfNoEntry: false });
   if (link?.isSymbolicLink() !== true) return null;
@@ -21,19 +25,21 @@ export function keyKeptElsewhere(path: string): string | null {
   return key === null ? null : Buffer.from(key).toString("hex");
 }
 
-/** The key file of a database, unless another one is configured. */
+/** Returns the default path of a database's key file. */
 export function storeKeyPathOf(databasePath: string): string {
   return join(dirname(databasePath), "store.key");
 }
 
 /**
- * Null if there is none.
+ * Reads the key from the environment variable that the supervisor sets, or else from the key file. Returns
+ * null if there is no key.
  *
- * @throws {StoreError} if it is invalid, cannot be read, or can be read by others.
+ * @throws {StoreError} if the key is invalid, or if the file cannot be read or is readable by other users.
  */
 export function readStoreKey(path: string): Uint8Array | null {
   const lent = process.env[LENT_KEY_VARIABLE];
-  // The place of a credential may not even be looked at once its unit has stopped.
+  // The file is not touched if the key is in the environment, because the directory of a systemd credential
+  // may be inaccessible once its unit has stopped.
   const file = lent === undefined ? readPrivately(path) : null;
   const text = lent ?? file?.text;
   if (text === undefined) return null;
@@ -44,7 +50,10 @@ export function readStoreKey(path: string): Uint8Array | null {
   return Buffer.from(text.trim(), "hex");
 }
 
-/** Takes away the access that a volume has given the key's group. @returns whether there was any. */
+/**
+ * Removes the group permissions that a mounted volume has added to the key file.
+ * @returns whether any permissions were removed.
+ */
 export function closeKeyToGroup(path: string): boolean {
   const file = process.env[LENT_KEY_VARIABLE] === undefined ? readPrivately(path) : null;
   if (file === null || isPrivate(file) || !isOnlyOpenToGroup(path, file)) return false;
@@ -52,7 +61,10 @@ export function closeKeyToGroup(path: string): boolean {
   return true;
 }
 
-/** Creates a key, durably, before anything is encrypted with it. @throws errors of the disk. */
+/**
+ * Creates a random key, and stores it durably before anything is encrypted with it.
+ * @throws any disk error.
+ */
 export function makeStoreKey(path: string): Uint8Array {
   const key = randomBytes(KEY_BYTES);
   writeDurably(path, `${key.toString("hex")}\n`);
@@ -67,8 +79,9 @@ interface KeyFile {
 }
 
 /**
- * systemd gives a service its credentials as files of root's, with an access list that names the service's user alone. That shows as rights
- * of the group.
+ * Checks whether the key file is closed to other users. A systemd credential is accepted too. It belongs to
+ * root, and has an access control list that names only the service's user, which shows up as group
+ * permissions in the mode.
  */
 function isPrivate({ mode, uid, gid }: KeyFile): boolean {
   const isCredential = uid === 0 && gid === 0 && (mode & 0o777) === 0o440;
@@ -76,8 +89,10 @@ function isPrivate({ mode, uid, gid }: KeyFile): boolean {
 }
 
 /**
- * A volume gives its group access to every file (`fsGroup` in Kubernetes). The member's next start takes it away if the key is the member's
- * own, so no reader refuses such a key. Root also reads for the member that owns the directory.
+ * Checks whether the key file belongs to the member's user, and gives no access to users outside its group. A
+ * mounted volume gives its group access to every file (`fsGroup` in Kubernetes). The member removes that
+ * access at its next start, so such a key file is not refused. If root is reading, the owner of the directory
+ * is also accepted as the member's user.
  */
 function isOnlyOpenToGroup(path: string, { mode, uid }: KeyFile): boolean {
   const reader = process.getuid?.();
@@ -85,7 +100,10 @@ function isOnlyOpenToGroup(path: string, { mode, uid }: KeyFile): boolean {
   return isOwn && (mode & 0o007) === 0;
 }
 
-/** Null: there is no such file. One that may not be looked at is there. */
+/**
+ * Reads the key file with its owner and mode, or returns null if the file does not exist. A file that cannot
+ * be accessed throws, so that it is not mistaken for a missing file.
+ */
 function readPrivately(path: string): KeyFile | null {
   try {
     const { mode, uid, gid } = statSync(path);

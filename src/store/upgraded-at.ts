@@ -1,4 +1,7 @@
-/** Since when a host has run only releases of the present feature level. */
+/**
+ * Records since when a host has run only releases of the current feature level. The cluster raises its
+ * feature level a day after the last host was upgraded.
+ */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,13 +14,22 @@ const FILE = "upgraded.json";
 
 interface Upgraded {
   readonly featureLevel: number;
-  /** Milliseconds since 1970. 0: this host never ran an older release. */
+  /**
+   * When the host was upgraded, in milliseconds since 1970. 0 if this host has never run an older release.
+   */
   readonly atMs: number;
-  /** The member's latest life under this feature level. If another life has started since, an older release ran it. */
+  /**
+   * The incarnation number of the member's latest process with this feature level. If another process has
+   * started since, that process ran an older release.
+   */
   readonly life: number;
 }
 
-/** Must be called once in each life of the member. @returns milliseconds since 1970. 0: it never ran an older release. */
+/**
+ * Updates the record of this host's upgrade. Must be called once at each start of the member's process.
+ * @returns when the host was upgraded, in milliseconds since 1970, or 0 if the host has never run an older
+ * release.
+ */
 export function noteUpgrade(
   dataDirectory: string,
   { number, former, isFirst }: Incarnation,
@@ -32,7 +44,10 @@ export function noteUpgrade(
   return atMs;
 }
 
-/** Empty if the file is missing or unreadable: the upgrade then counts from now, and the way back stays open longer. */
+/**
+ * Returns an empty record if the file is missing or unreadable. The upgrade is then dated to this start, so
+ * the return to the older release remains possible for longer.
+ */
 function read(path: string): Partial<Upgraded> {
   if (!existsSync(path)) return {};
   try {

@@ -1,31 +1,43 @@
 /**
- * Checks the write-ahead log before SQLite opens it. SQLite reads it up to the first damaged frame and takes that for its end. After a
- * power failure that is right: later frames were never synced. After a flipped bit it is wrong: later frames were synced and
- * acknowledged, and would silently be lost.
+ * Checks SQLite's write-ahead log (WAL) before SQLite opens it. SQLite reads the WAL up to the first damaged
+ * frame, and treats that frame as the end. After a power failure this is right, because the later frames were
+ * never synced. After a flipped bit it is wrong: the later frames were synced and acknowledged, and would be
+ * lost silently.
  *
- * Each frame has a checksum of itself and all previous ones. So a frame can be recognised as intact although an earlier one is not: it
- * fits the checksum that the frame before it *contains*. Intact commits after a damaged frame can come from a power failure only if
- * none of them was synced. The store syncs so often (`UNSYNCED_COMMITS_MAX`) that more than a few of them prove damage.
+ * Each frame contains a checksum over itself and all previous frames. A frame after a damaged one can
+ * therefore still be recognised as intact, because its checksum continues the checksum that is *stored* in
+ * the frame before it. A power failure can leave intact commits after a damaged frame only if none of those
+ * commits was synced. The store syncs so often (`UNSYNCED_COMMITS_MAX`) that more than a few such commits
+ * prove damage.
  */
 
 import { readFileSync } from "node:fs";
 import { messageOf } from "../base/message-of.ts";
 import { REJOIN, StoreError } from "./store-error.ts";
 
-/** How many commits in a row may be unsynced. */
+/** The largest number of consecutive commits that the store leaves unsynced. */
 export const UNSYNCED_COMMITS_MAX = 7;
 
-/** The frames of those commits, and of one that was being synced, can reach the disk in any order. */
+/**
+ * The largest number of commits whose frames can reach the disk in any order: the unsynced commits, and one
+ * that was being synced.
+ */
 const UNORDERED_COMMITS_MAX = UNSYNCED_COMMITS_MAX + 1;
 
-/** Of a log with little-endian checksums. Others come from machines that guacamole does not support. */
+/**
+ * The magic number of a WAL with little-endian checksums. Big-endian WALs come from machines that guacamole
+ * does not support.
+ */
 const MAGIC = 0x377f0682;
 const HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
-/** SQLite's default, which is not changed. */
+/** SQLite's default page size, which guacamole does not change. */
 const PAGE_BYTES = 4096;
 
-/** @throws {StoreError} if there are commits after a damaged place. */
+/**
+ * @throws {StoreError} if more intact commits follow a damaged frame of SQLite's WAL than a power failure can
+ * explain.
+ */
 export function refuseRottenWal(databasePath: string): void {
   const wal = read(`${databasePath}-wal`);
   if (wal === null) return;
@@ -38,6 +50,7 @@ export function refuseRottenWal(databasePath: string): void {
   );
 }
 
+/** A checksum or a salt. SQLite stores each as two 32-bit words. */
 type Sum = readonly [number, number];
 
 class Frames {
@@ -48,7 +61,7 @@ class Frames {
   readonly #salt: Sum;
 
   constructor(wal: Uint8Array) {
-    // A copy that is aligned to words.
+    // The bytes are copied, because a `Uint32Array` needs a buffer that is aligned to 32-bit words.
     const { buffer } = new Uint8Array(wal);
     this.#bytes = new DataView(buffer);
     this.#words = new Uint32Array(buffer, 0, buffer.byteLength >> 2);
@@ -59,12 +72,13 @@ class Frames {
     this.#isHeaderWhole =
       this.#bytes.getUint32(0) === MAGIC &&
       isSame(this.#sum([0, 0], 0, HEADER_BYTES - 8), this.#pairAt(HEADER_BYTES - 8));
-    // Frames from an earlier pass through the file have another salt.
+    // SQLite overwrites the file from its start, and each pass has a new salt. If the header is damaged, the
+    // first frame supplies the salt.
     this.#salt =
       this.#isHeaderWhole || this.#count === 0 ? this.#pairAt(16) : this.#pairAt(this.#start(0) + 8);
   }
 
-  /** How many frames SQLite will read. */
+  /** Returns the number of intact frames at the start of the file. SQLite will read only these frames. */
   countWhole(): number {
     if (!this.#isHeaderWhole) return 0;
     let count = 0;
@@ -82,7 +96,10 @@ class Frames {
     return this.#bytes.getUint32(this.#start(at) + 4) !== 0;
   }
 
-  /** Whether the frame belongs to this pass, and fits the previous one. */
+  /**
+   * Checks whether the frame has the salt of the current pass through the file, and whether its checksum
+   * continues that of the previous frame.
+   */
   #isWhole(at: number): boolean {
     const start = this.#start(at);
     if (!isSame(this.#pairAt(start + 8), this.#salt)) return false;
@@ -99,7 +116,7 @@ class Frames {
     return [this.#bytes.getUint32(offset), this.#bytes.getUint32(offset + 4)];
   }
 
-  /** SQLite's checksum (sqlite.org/fileformat2.html, "Checksum Algorithm"). */
+  /** Computes SQLite's WAL checksum (sqlite.org/fileformat2.html, "Checksum Algorithm"). */
   #sum([first, second]: Sum, start: number, length: number): Sum {
     const words = this.#words;
     let [even, odd] = [first, second];
@@ -115,7 +132,7 @@ function isSame(a: Sum, b: Sum): boolean {
   return a[0] === b[0] && a[1] === b[1];
 }
 
-/** Null if the file is missing or empty. */
+/** Returns null if the file is missing or has nothing after its header. */
 function read(path: string): Uint8Array | null {
   try {
     const wal = readFileSync(path);

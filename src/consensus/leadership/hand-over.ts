@@ -1,14 +1,15 @@
 /**
- * Decides when a leader that still works, but is too slow, transfers its leadership to a healthier member. A pure function of
- * measurements.
+ * Decides when a Raft leader that still works, but is too slow or has a full disk, transfers its leadership
+ * to a healthier member. The decision is a pure function of measurements.
  *
- * While a commit is written, the member is silent, because the same thread sends the heartbeats. If the disk hangs longer than an
- * election takes, the others elect a new leader anyway. So this is about disks and CPUs that are slow again and again.
+ * A member sends no heartbeats while it writes to its Raft log, because one thread does both. If a write
+ * hangs for longer than an election takes, the other members elect a new leader anyway. This file therefore
+ * deals with disks and CPUs that are slow repeatedly.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { HostReport } from "../../peer/status-codec.ts";
 
-/** The part of a host's report that matters here. */
+/** The measurements in a `HostReport` on which a leadership transfer depends. */
 type HostHealth = Omit<HostReport, "stateHash">;
 
 export interface KnownHealth extends HostHealth {
@@ -21,46 +22,56 @@ export interface HandOverView {
   readonly selfId: MemberId;
   readonly heartbeatMs: number;
   readonly leadingSinceMs: number;
-  /** When this leader last tried a transfer. Null: never. */
+  /** When this leader last attempted a transfer. Null if it has not attempted one. */
   readonly triedAtMs: number | null;
   readonly own: HostHealth & {
-    /** Commits of the last ten seconds that took longer than `COMMIT_SLOW_MS`. */
+    /** The number of Raft log writes in the last ten seconds that took longer than `COMMIT_SLOW_MS`. */
     readonly slowCommits: number;
     /**
-     * Since when this thread wakes up late by more than half an election timeout. Null: it does not. On a busy host all members are
-     * late by about a heartbeat, and moving the leadership does not help.
+     * Since when this thread has been waking late by more than half an election timeout. Null if it wakes in
+     * time. A lower limit would not help: on a busy host all members are late by about a heartbeat interval,
+     * wherever the leadership is.
      */
     readonly lateSinceMs: number | null;
   };
-  /** Voters that are heard and have nearly the whole log. */
+  /** The voters that answer the leader and have nearly the entire Raft log. */
   readonly candidateIds: readonly MemberId[];
   readonly health: readonly KnownHealth[];
 }
 
 export type HandOver =
   | { readonly kind: "stay"; readonly reason: string }
-  /** `to` null: Raft chooses, because no member has reported its health. */
+  /**
+   * If `to` is null, Raft chooses the new leader. That happens if the leader's disk is full and no candidate
+   * has recently reported free space.
+   */
   | { readonly kind: "hand-over"; readonly to: MemberId | null; readonly reason: string };
 
-/** A commit that takes longer counts as slow. */
+/** A write to the Raft log that takes longer than this is considered slow. */
 export const COMMIT_SLOW_MS = 250;
-/** A single slow commit does not count. */
+/** The number of recent slow writes that justifies a transfer. A single slow write does not. */
 export const SLOW_COMMITS_MIN = 3;
-/** One commit that takes this long is enough: the next one could cost the leadership anyway. */
+/**
+ * One write that takes longer than this justifies a transfer, because the next such write could cost the
+ * leadership anyway.
+ */
 export const COMMIT_HANGS_MS = 1000;
-/** How long wake-ups must be late. */
+/** How long the thread must keep waking late before the leadership is transferred. */
 export const LATE_FOR_MS = 10_000;
-/** A successor must be better by this factor. Otherwise the leadership would move between equally slow hosts. */
+/**
+ * The new leader's measurement must be better by this factor. Otherwise the leadership would move back and
+ * forth between equally slow hosts.
+ */
 export const BETTER_BY = 2;
-/** Older reports do not count. */
+/** Health reports that are older than this are ignored. */
 export const HEALTH_FRESH_MS = 2000;
-/** How long a new leader keeps the leadership, and how long it waits between two attempts. */
+/** How long a new leader waits before its first transfer, and between two attempts. */
 export const CALM_MS = 10_000;
 
 export function decideHandOver(view: HandOverView): HandOver {
   const trouble = troubleOf(view);
   if (trouble === null) return { kind: "stay", reason: "this member is healthy" };
-  // With a full disk the leader may soon have to end, so it does not wait.
+  // A new leader with a full disk does not wait, because it may soon have to exit.
   if (!view.own.isDiskFull && view.nowMs - view.leadingSinceMs < CALM_MS) {
     return {
       kind: "stay",
@@ -71,7 +82,8 @@ export function decideHandOver(view: HandOverView): HandOver {
     return { kind: "stay", reason: `${trouble.reason}, but it has just tried to step down` };
   }
   const to = bestOf(view, trouble.measure);
-  // A member of which nothing is known may have room. Among full disks the leadership would go round, and nobody would decide.
+  // A member that has not reported a full disk may have free space. If all disks are full, the leader stays:
+  // otherwise the leadership would circulate, and no leader would last long enough to decide anything.
   const mayHaveRoom = (id: MemberId) => !view.health.some((one) => one.memberId === id && one.isDiskFull);
   if (to === null && !(view.own.isDiskFull && view.candidateIds.some(mayHaveRoom)))
     return { kind: "stay", reason: `${trouble.reason}, but no other voter is known to be healthier` };
@@ -101,7 +113,10 @@ function troubleOf({ own, nowMs }: HandOverView): Trouble | null {
   };
 }
 
-/** The candidate with the best value of this measurement, if it has no other problem and is clearly better. */
+/**
+ * Returns the candidate with the best value of `measure`, or null if none qualifies. A candidate must have
+ * free space. Unless the leader's disk is full, it must also be healthy and clearly better than the leader.
+ */
 function bestOf(view: HandOverView, measure: Trouble["measure"]): MemberId | null {
   const { own, nowMs, heartbeatMs, candidateIds, health } = view;
   let best: KnownHealth | null = null;

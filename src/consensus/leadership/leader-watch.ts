@@ -1,6 +1,6 @@
 /**
- * A leader's checks, once a second: is it healthy enough, and do all members have the same state? Pure functions decide, and this class
- * carries the decisions out.
+ * The Raft leader checks once a second whether it is healthy enough to lead, and whether all members have the
+ * same cluster state. Pure functions make both decisions, and this class carries them out.
  */
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -17,11 +17,13 @@ export interface LeaderWatchPorts {
   health(): readonly KnownHealth[];
   hashes(): readonly HashReport[];
   hashAt(index: LogIndex): string | null;
-  /** @returns the reason if it did not start, or null. */
+  /** Starts a leadership transfer. @returns why the transfer did not start, or null if it did. */
   handOver(to: MemberId | null): string | null;
-  /** Tells a member that a majority has another state. */
+  /**
+   * Notifies a member that its cluster state differs from the majority's, whose hash at `index` is `hash`.
+   */
   accuse(id: MemberId, index: LogIndex, hash: string): void;
-  /** A majority has another state than this member. */
+  /** Stops this member, because its cluster state differs from the majority's. */
   endSelf(index: LogIndex): void;
 }
 
@@ -31,13 +33,17 @@ export class LeaderWatch {
   readonly #ports: LeaderWatchPorts;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #triedAtMs: number | null = null;
+  /**
+   * The index of the last logged difference for which no state had a majority. It prevents repeated log
+   * lines.
+   */
   #undecidedAt: LogIndex | null = null;
 
   constructor(ports: LeaderWatchPorts) {
     this.#ports = ports;
   }
 
-  /** The leadership has started or ended. */
+  /** Must be called when this member gains or loses the leadership. */
   reset(): void {
     this.#triedAtMs = null;
     this.#undecidedAt = null;

@@ -1,27 +1,34 @@
-/** Transfers the leadership before this member ends, so that no election timeout is needed. */
+/**
+ * Transfers the Raft leadership before this member exits, so that the others need not wait for an election
+ * timeout.
+ */
 import type { RaftNode } from "../../raft/node.ts";
 
 /** The time limit for the transfer. */
 const HAND_OVER_MS = 1000;
-/** How often to check whether another member leads. */
+/** The interval at which the leader checks whether the transfer has completed. */
 const LOOK_MS = 10;
 
 export interface StepDownPorts {
   node(): RaftNode;
   nowMs(): number;
-  /** Raft has new work. */
+  /** Schedules an iteration of the worker, because Raft has new work. */
   planTurn(): void;
-  /** Runs a step, unless this member has ended meanwhile. */
+  /** Runs a step, unless the worker has stopped meanwhile. */
   guard(step: () => void): void;
 }
 
-/** Calls `finish` once this member does not lead, or nobody has taken over in time. At once if it does not lead now. */
+/**
+ * Transfers the leadership, and calls `finish` when this member is not the leader any more, or when the
+ * transfer is impossible or has timed out. If this member is not the leader, `finish` is called immediately.
+ */
 export function stepDownThen(ports: StepDownPorts, finish: () => void): void {
   const endsAtMs = ports.nowMs() + HAND_OVER_MS;
   const look = (): void => {
     const node = ports.node();
     const { role, isTransferring } = node.status();
-    // A member that has not taken over within an election timeout will not. Try the next one.
+    // Raft abandons a transfer that has not completed within an election timeout. Another transfer is then
+    // started.
     const isAsked =
       role === "leader" && ports.nowMs() < endsAtMs && (isTransferring || node.transferLeadership(null).ok);
     if (!isAsked) {

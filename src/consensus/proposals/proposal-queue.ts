@@ -1,4 +1,7 @@
-/** Adds proposals to the log, on the leader. Every member must be able to apply them. */
+/**
+ * Validates proposals on the leader, and appends them to the Raft log. A proposal is accepted only if every
+ * member will be able to apply it.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import { apply } from "../../cluster/apply.ts";
 import type { Command } from "../../cluster/command.ts";
@@ -18,7 +21,10 @@ export interface QueuePorts {
   propose(data: Uint8Array): ReturnType<RaftNode["propose"]>;
 }
 
-/** Where all disks are full, the little space that the stores hold is for entries like those of a failover. */
+/**
+ * The largest entry that a leader with a full disk accepts. If all disks are full, the stores' small reserves
+ * must remain available for entries such as those of a failover.
+ */
 const BYTES_MAX_ON_FULL_DISK = 8 * 1024;
 
 export class ProposalQueue {
@@ -56,8 +62,9 @@ export class ProposalQueue {
 }
 
 /**
- * Below feature level 5 a command that makes the rules fail would stop every member for ever. So it is tried on the present state
- * first.
+ * Applies the command to the current state as a test, and returns the exception's message, or null if there
+ * was none. Below feature level 5, a committed command that makes `apply` throw would stop every member
+ * permanently.
  */
 function whyNotUnderstood(state: ClusterState | null, command: Command): string | null {
   try {

@@ -1,6 +1,10 @@
 /**
- * Has commands committed: it proposes them to the leader until they were applied here or their time is up. A command takes effect once,
- * however often it is proposed, because it keeps its number in this member's session.
+ * Gets this member's commands committed. Each command is proposed to the Raft leader repeatedly, until this
+ * member has applied it or its deadline has passed.
+ *
+ * A command takes effect at most once, however often it is proposed, because all attempts carry the same
+ * sequence number of this member's client session. If a leader may have received an attempt, a missed
+ * deadline is reported as `unknown`, never as a failure.
  */
 
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
@@ -12,7 +16,10 @@ import { PeerError } from "../../peer/peer-error.ts";
 import type { EntryId } from "../../raft/engine/message.ts";
 import type { CommandReply } from "../../store/command-reply.ts";
 
-/** The state keeps a thousand unacknowledged answers per client. A client that is this far ahead of its oldest command waits. */
+/**
+ * How far a new sequence number may be ahead of the session's oldest pending command. Further commands wait,
+ * because the state machine retains only a thousand unacknowledged results per client.
+ */
 const WINDOW = 900;
 
 /** The leader's answer to a proposal. */
@@ -21,33 +28,36 @@ export type Acceptance =
   | {
       readonly ok: false;
       readonly reason: string;
-      /** The command will never be accepted. */
+      /** True if the command will never be accepted, so that retrying is useless. */
       readonly isFinal: boolean;
-      /** It was refused because too many others wait. */
+      /** True if the command was refused because too many other commands are pending. */
       readonly isOverloaded?: boolean;
     };
 
 export interface ProposalPorts {
-  /** Null: this member leads. `undefined`: no leader is known. */
+  /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
-  /** Proposes to this member's own Raft. */
+  /** Proposes to this member's own Raft engine. */
   proposeHere(data: EntryData): Acceptance;
-  /** Proposes to the leader, over the network. Rejects with a `PeerError`. */
+  /** Proposes to the leader over the network. Rejects with a `PeerError`. */
   proposeThere(leader: MemberId, data: EntryData, deadlineMs: number): Promise<Acceptance>;
   newClientId(): string;
   nowMs(): number;
 }
 
-/** More commands at a time are refused. */
+/** The largest number of pending proposals. Further commands are refused. */
 export const PROPOSALS_MAX = 1000;
 
-/** The time between two attempts, if no event causes one earlier. */
+/** The delay between two attempts, unless an event triggers the next attempt earlier. */
 const RETRY_MS = 50;
 
-/** If a leader does not answer in this time, it is asked again. */
+/** If the leader does not answer within this time, the command is proposed again. */
 const ASK_MS = 1000;
 
-/** The time limit for opening a session. After it the next command tries again. */
+/**
+ * The time limit for opening a session. After it has passed, the next command tries to open the session
+ * again.
+ */
 const OPEN_DEADLINE_MS = 5000;
 
 interface Proposal {
@@ -58,22 +68,29 @@ interface Proposal {
   readonly done: (result: ProposeResult) => void;
   readonly endsAtMs: number;
   readonly deadline: ReturnType<typeof setTimeout>;
+  /**
+   * Whether the proposal waits for its next attempt, was sent to a leader that has not answered yet, or was
+   * appended to the leader's log.
+   */
   state: "waiting" | { readonly asking: MemberId } | { readonly accepted: EntryId };
-  /** The number in the session, if the command has one. All attempts keep it. */
+  /**
+   * The command's session and sequence number, which all attempts share. Null until the command has been
+   * given a number.
+   */
   numbered: { readonly session: ProposerSession; readonly sequence: number } | null;
-  /** Distinguishes the answer to the present attempt from a late one. */
+  /** The number of the current attempt. A late answer to an earlier attempt is ignored. */
   attempt: number;
   retry: ReturnType<typeof setTimeout> | null;
-  /** How many attempts a leader may have received. Each may take effect. */
+  /** The number of attempts that a leader may have received. Any of them may still take effect. */
   outCount: number;
-  /** Why it was not applied yet. */
+  /** Why the command has not been applied yet. */
   reason: string;
 }
 
 export class Proposals {
   readonly #ports: ProposalPorts;
   readonly #countMax: number;
-  /** By the id of the command, or of the session. */
+  /** The pending proposals, by the command's id, or by the client id of the session that is being opened. */
   readonly #open = new Map<string, Proposal[]>();
   #count = 0;
   #session: ProposerSession;
@@ -84,7 +101,7 @@ export class Proposals {
     this.#session = new ProposerSession(ports.newClientId());
   }
 
-  /** Calls `done` once, within `deadlineMs`. */
+  /** Proposes a command, and calls `done` exactly once, within `deadlineMs`. */
   add(command: Command, deadlineMs: number, done: (result: ProposeResult) => void): void {
     if (this.#count >= this.#countMax) {
       done({ kind: "overloaded", reason: `${this.#count} changes are already waiting on this member` });
@@ -93,7 +110,7 @@ export class Proposals {
     this.#add({ kind: "command", command }, command.id, deadlineMs, done);
   }
 
-  /** An entry was applied here, whoever proposed it. */
+  /** Handles the result of an entry that this member has applied, whichever member proposed the entry. */
   replied(reply: CommandReply): void {
     switch (reply.kind) {
       case "applied":
@@ -111,17 +128,22 @@ export class Proposals {
           this.#later(proposal, "too many answers wait to be acknowledged");
         return;
       case "sequence-acknowledged":
-        // A late duplicate of a command that nobody waits for.
+        // The entry is a late duplicate of a command whose result nobody waits for.
         return;
     }
   }
 
-  /** Raft has changed: an accepted command may be lost, and there may be a new leader. Call it after `replied`. */
+  /**
+   * Retries proposals after a change of Raft's status, because an accepted entry may have been lost, or there
+   * may be a new leader. Must be called after `replied`.
+   */
   raftChanged(term: Term, leaderId: MemberId | null, appliedIndex: LogIndex): void {
     for (const proposal of this.#all()) {
       const { state } = proposal;
       if (state !== "waiting" && "accepted" in state) {
-        // Another entry has its index, another leader may have truncated it, or a snapshot contains it.
+        // The entry was accepted, but no result has come. A new leader may have truncated it, another entry
+        // may have been applied at its index, or it may have arrived inside a snapshot. In each case the
+        // command is proposed again.
         const isOvertaken = term > state.accepted.term && leaderId !== null;
         if (isOvertaken || appliedIndex >= state.accepted.index) proposal.state = "waiting";
       } else if (state !== "waiting" && leaderId !== null && leaderId !== state.asking) {
@@ -132,7 +154,7 @@ export class Proposals {
     }
   }
 
-  /** The worker ends. */
+  /** Settles all pending proposals, because the worker is stopping. */
   close(): void {
     for (const proposal of this.#all()) {
       proposal.reason = "this member is shutting down";
@@ -170,7 +192,9 @@ export class Proposals {
   }
 
   /**
-   * The session is unknown (or forgotten). A command that was proposed once did not take effect; for the others the result is unknown.
+   * Handles a command whose session the state machine does not know, or has evicted. If a leader received the
+   * command only once, it has not taken effect, and is proposed again in a new session. Otherwise an earlier
+   * attempt may have taken effect, so the result is unknown.
    */
   #forgotten(client: string, commandId: string): void {
     if (client === this.#session.client) this.#session = new ProposerSession(this.#ports.newClientId());
@@ -188,7 +212,7 @@ export class Proposals {
     }
   }
 
-  /** The data to propose now, or as a text what has to happen first. */
+  /** Returns the entry to propose, or a sentence that explains why the proposal must wait. */
   #dataOf(proposal: Proposal): EntryData | string {
     const { request } = proposal;
     if (request.kind === "open-session") return { kind: "open-session", client: proposal.key };
@@ -220,7 +244,7 @@ export class Proposals {
       return;
     }
     const data = this.#dataOf(proposal);
-    // Opening the session may have replaced this attempt by another one.
+    // Opening the session may already have started another attempt, or finished the proposal.
     if (proposal.attempt !== attempt || !this.#isOpen(proposal)) return;
     if (typeof data === "string") {
       this.#later(proposal, data);
@@ -261,7 +285,8 @@ export class Proposals {
       return;
     }
     const { reason } = acceptance;
-    // A command that a leader may have received is not refused: its result will show.
+    // If a leader may have received an earlier attempt, the command may still take effect, so it must not be
+    // reported as refused.
     if (proposal.outCount > 0) this.#later(proposal, reason);
     else if (acceptance.isFinal) this.#finish(proposal, { kind: "not-proposed", reason });
     else if (acceptance.isOverloaded === true) this.#finish(proposal, { kind: "overloaded", reason });
@@ -303,8 +328,9 @@ export class Proposals {
   }
 }
 
-// This member's session in the replicated state (Raft thesis §6.3): the numbers of its commands, and which answers have arrived. There
-// is one per process. The state forgets it when 256 others were used since.
+// This member's client session in the replicated state machine (Raft thesis §6.3). It numbers the commands,
+// and tracks which results have arrived. Each process has one session at a time. The state machine evicts a
+// session once 256 other sessions have been used after it.
 
 class ProposerSession {
   readonly client: string;
@@ -316,7 +342,7 @@ class ProposerSession {
     this.client = client;
   }
 
-  /** The state knows the session, so it can be used. */
+  /** True once the state machine has registered the session, so that commands can use it. */
   get isOpened(): boolean {
     return this.#isOpened;
   }
@@ -325,7 +351,7 @@ class ProposerSession {
     this.#isOpened = true;
   }
 
-  /** A number for a new command. Null: too many others wait. */
+  /** Returns the sequence number for a new command, or null if too many earlier commands are pending. */
   take(): number | null {
     const [oldest = this.#next] = this.#open;
     if (this.#next - oldest >= WINDOW) return null;
@@ -335,14 +361,14 @@ class ProposerSession {
     return sequence;
   }
 
-  /** Nobody waits for this answer any more. */
+  /** Records that nobody waits for the result of this sequence number any more. */
   settle(sequence: number): void {
     this.#open.delete(sequence);
   }
 
-  /** The session part of a command with this number. */
+  /** Returns the session fields for the command with this sequence number. */
   use(sequence: number): ClientSession {
-    // Numbers are added in order, so the first one is the oldest.
+    // The numbers are added to the set in ascending order, so its first element is the oldest.
     const [oldest = sequence] = this.#open;
     return { client: this.client, sequence, acknowledged: Math.min(oldest, sequence) - 1 };
   }

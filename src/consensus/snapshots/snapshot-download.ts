@@ -1,6 +1,7 @@
 /**
- * The follower's side of snapshots: downloads the bytes that the leader offers, over a separate connection; continues after a lost
- * connection or a restart; verifies the file; and installs it once. One at a time.
+ * The follower's side of a Raft snapshot transfer. It downloads the offered snapshot over a separate
+ * connection, resumes after a lost connection or a restart, verifies the file, and installs it once. Only one
+ * download runs at a time.
  */
 
 import { closeSync, fsyncSync, openSync, readdirSync, rmSync, statSync, writeSync } from "node:fs";
@@ -12,23 +13,29 @@ import type { BulkConnection } from "../../peer/transport.ts";
 import { CHUNK_BYTES, READ_METHOD, type SnapshotOffer } from "./snapshot-offer.ts";
 
 export interface DownloadPorts {
-  /** The directory of unfinished downloads. */
+  /** The directory that holds unfinished downloads. */
   readonly directory: string;
   readonly log: Log;
   openBulk(from: MemberId): Promise<BulkConnection>;
-  /** SHA-256 of a complete snapshot. Throws what is wrong with it. */
+  /** Verifies a complete snapshot file, and returns its SHA-256. Throws if the file is invalid. */
   verify(path: string): string;
-  /** Gives it to Raft. On return it is on disk, or was not needed. */
+  /** Passes the snapshot to Raft. When this returns, the snapshot is on disk, or Raft did not need it. */
   install(from: MemberId, offer: SnapshotOffer, path: string): void;
-  /** Reports the result to the leader. @param error what was wrong; null: it was accepted. */
+  /**
+   * Reports the result to the leader.
+   * @param error what was wrong with the snapshot, or null if it was accepted.
+   */
   report(to: MemberId, id: string, error: string | null): void;
 }
 
 const CHUNK_DEADLINE_MS = 5000;
 const RETRY_MS = 200;
-/** After this many failures in a row the download is given up. The leader will offer it again. */
+/**
+ * The download is abandoned after this number of consecutive failures. The leader will offer the snapshot
+ * again.
+ */
 const FAILURES_MAX = 20;
-/** Unfinished files that are older are deleted. */
+/** Unfinished downloads that are older than this are deleted when the member starts. */
 export const STALE_MS = 60 * 60_000;
 
 const PREFIX = "incoming-";
@@ -51,7 +58,7 @@ export class SnapshotDownload {
     return this.#running !== null;
   }
 
-  /** The leader offers a snapshot. */
+  /** Starts to download the snapshot that the leader offers, unless that download is already running. */
   offered(from: MemberId, offer: SnapshotOffer): void {
     const { id, term } = offer;
     const running = this.#running;
@@ -64,13 +71,16 @@ export class SnapshotDownload {
     void this.#pull(next);
   }
 
-  /** Only the leader that offered it, in the same term, can have it installed. */
+  /**
+   * Abandons the download unless this leader offered it in this term, because Raft installs no other
+   * snapshot.
+   */
   abandonUnless(leaderId: MemberId | null, term: Term): void {
     if (this.#running?.from === leaderId && this.#running.offer.term === term) return;
     this.abandon("another leader");
   }
 
-  /** The downloaded bytes stay, because they may be offered again. */
+  /** Stops the download. The partial file is retained, because the same snapshot may be offered again. */
   abandon(reason: string): void {
     if (this.#running === null) return;
     this.#ports.log.info("snapshot.abandoned", { index: this.#running.offer.meta.index, reason });
@@ -100,7 +110,7 @@ export class SnapshotDownload {
         const reason = messageOf(error);
         this.#ports.log.warn("snapshot.interrupted", { from, atBytes: sizeOf(path), reason });
         if (isNoRoom(error)) {
-          // The file takes space that the log needs.
+          // The partial file is deleted, because the Raft log needs the disk space.
           rmSync(path, { force: true });
           break;
         }
@@ -146,7 +156,7 @@ export class SnapshotDownload {
     if (error === null) this.#ports.install(from, offer, path);
     else this.#ports.log.error("snapshot.damaged", { from, index: offer.meta.index, error });
     this.#running = null;
-    // It was installed or is useless, so the file is not needed any more.
+    // The snapshot is either installed or damaged, so the file is not needed any more.
     rmSync(path, { force: true });
     this.#ports.report(from, offer.id, error);
   }
@@ -161,7 +171,7 @@ export class SnapshotDownload {
   }
 }
 
-/** Deletes old unfinished files from before a restart. */
+/** Deletes old unfinished downloads from before a restart. */
 export function removeStale(directory: string, wallMs: number): void {
   removeUnfinished(directory, (name) => wallMs - statSync(join(directory, name)).mtimeMs > STALE_MS);
 }

@@ -1,11 +1,17 @@
-/** The leader's description of a snapshot, which a follower gets before it downloads the bytes. */
+/**
+ * The calls of a Raft snapshot transfer. The leader offers a snapshot, the follower reads it in chunks, and
+ * then the follower reports the result.
+ */
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
 import type { ClusterConfig, SnapshotMeta } from "../../raft/engine/message.ts";
 
 export const OFFER_METHOD = "snapshot.offer";
-/** On the bulk connection: `{ id, offset }`, answered with bytes. */
+/**
+ * The call that reads one chunk over the bulk connection. Its payload is `{ id, offset }`, and its answer is
+ * raw bytes.
+ */
 export const READ_METHOD = "snapshot.read";
-/** The follower has finished: `{ id, error }`. */
+/** The call by which the follower reports that it has finished. Its payload is `{ id, error }`. */
 export const DONE_METHOD = "snapshot.done";
 
 export const CHUNK_BYTES = 256 * 1024;
@@ -13,15 +19,15 @@ export const CHUNK_BYTES = 256 * 1024;
 export const SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024;
 
 export interface SnapshotOffer {
-  /** SHA-256 of the file, hexadecimal: the same state has the same id on every member. */
+  /** The SHA-256 of the file, in hexadecimal. The same state gives the same id on every member. */
   readonly id: string;
   readonly bytes: number;
-  /** The term of the leader that offers it. */
+  /** The term of the leader that offers the snapshot. */
   readonly term: Term;
   readonly meta: SnapshotMeta;
 }
 
-/** Null if it is invalid: it came over the network. */
+/** Validates an offer that came over the network. Returns null if it is invalid. */
 export function parseOffer(value: unknown): SnapshotOffer | null {
   const { id, bytes, term, meta } = asRecord(value);
   if (typeof id !== "string" || !/^[0-9a-f]{64}$/.test(id)) return null;
@@ -44,13 +50,13 @@ export function parseOffer(value: unknown): SnapshotOffer | null {
   };
 }
 
-/** Null if it is not a request for a chunk. */
+/** Parses the payload of `READ_METHOD`. Returns null if it is invalid. */
 export function parseRead(value: unknown): { readonly id: string; readonly offset: number } | null {
   const { id, offset } = asRecord(value);
   return typeof id === "string" && isCount(offset) ? { id, offset } : null;
 }
 
-/** Null if it is not such a report. */
+/** Parses the payload of `DONE_METHOD`. Returns null if it is invalid. */
 export function parseDone(value: unknown): { readonly id: string; readonly error: string | null } | null {
   const { id, error } = asRecord(value);
   if (typeof id !== "string") return null;

@@ -1,4 +1,7 @@
-/** Snapshots in both directions, and backups for people: written, offered, downloaded and installed in one directory. */
+/**
+ * Manages the directory of Raft snapshots: the snapshots that this member offers as the leader, those that it
+ * downloads as a follower, and the backups of the cluster state that users request.
+ */
 
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -35,7 +38,7 @@ export interface TrafficPorts {
   readonly log: Log;
   nowMs(): number;
   raft(): NodeStatus;
-  /** Runs the step after Raft's present work. */
+  /** Runs the step after Raft has finished its current work. */
   soon(step: () => void): void;
   reportSnapshot(to: MemberId): void;
   install(from: MemberId, offer: SnapshotOffer, path: string): void;
@@ -62,17 +65,17 @@ export class SnapshotTraffic {
     this.#download = this.#makeDownload();
   }
 
-  /** Raft reports that this follower needs a snapshot. */
+  /** Called when Raft reports that this follower needs a snapshot. */
   wanted(to: MemberId): void {
     this.#ports.soon(() => this.#uploads.wanted(to));
   }
 
-  /** This member can be reached again. */
+  /** Called when this member has become reachable again. */
   connected(id: MemberId): void {
     this.#ports.soon(() => this.#uploads.reconnected(id));
   }
 
-  /** Call it now and then. */
+  /** Checks the uploads for timeouts. Must be called periodically. */
   look(): void {
     this.#uploads.look();
   }
@@ -81,12 +84,14 @@ export class SnapshotTraffic {
     this.#uploads.stop();
   }
 
-  /** A download from another leader does not continue, unless the new leader offers the same file. */
+  /**
+   * Abandons a download from another leader or term. It resumes only if the new leader offers the same file.
+   */
   leaderChanged(leaderId: MemberId | null, term: Term): void {
     this.#download.abandonUnless(leaderId, term);
   }
 
-  /** Null for an unknown method. */
+  /** Handles a snapshot call from another member. Returns null if `method` is not a snapshot call. */
   onCall(from: MemberId, method: string, payload: unknown): Promise<unknown> | null {
     if (method === OFFER_METHOD) return attempt(() => this.#offered(from, payload));
     if (method === DONE_METHOD) return attempt(() => this.#done(from, payload));
@@ -101,7 +106,10 @@ export class SnapshotTraffic {
     });
   }
 
-  /** A copy of the cluster state, for people. The caller deletes it; copies from before a restart are deleted at start. */
+  /**
+   * Writes a copy of the cluster state for a user. The caller must delete the file. Copies from before a
+   * restart are deleted when the member starts.
+   */
   backup(): BackupResult {
     const path = join(this.#directory, `${BACKUP_PREFIX}${this.#nextBackup}`);
     this.#nextBackup += 1;
@@ -148,7 +156,7 @@ export class SnapshotTraffic {
         try {
           return verifySnapshot(path, clusterId);
         } catch {
-          // There is none, or an incomplete one: a new one is written.
+          // The file is missing or incomplete, so a new snapshot will be written.
           return null;
         }
       },
@@ -180,7 +188,10 @@ export class SnapshotTraffic {
   }
 }
 
-/** Deletes copies for people, and incomplete files. */
+/**
+ * Deletes backups of the cluster state and incomplete files that an earlier process has left in the
+ * directory.
+ */
 function removeLeftovers(directory: string): void {
   for (const name of readdirSync(directory)) {
     if (name.startsWith(BACKUP_PREFIX) || name.endsWith(".new"))

@@ -1,6 +1,8 @@
 /**
- * The leader's side of snapshots: one file for all followers that need one, offered to each and downloaded in chunks. There are at most
- * two downloads at a time, and a follower that stops loses its place. So neither compaction nor heartbeats wait.
+ * The leader's side of a Raft snapshot transfer. One file serves all followers that need a snapshot: it is
+ * offered to each, and each downloads it in chunks. At most two followers download at a time, and a stalled
+ * download is stopped so that the next can start. So neither log compaction nor heartbeats wait for a
+ * transfer.
  */
 
 import { closeSync, openSync, readSync, rmSync } from "node:fs";
@@ -19,41 +21,47 @@ export interface StoredSnapshot {
 }
 
 export interface UploadPorts {
-  /** Where the file lies. */
+  /** The path of the outgoing snapshot file. */
   readonly path: string;
   readonly log: Log;
   nowMs(): number;
   term(): Term;
-  /** Writes the applied state. Throws errors of the disk. */
+  /** Writes a snapshot of the applied state. Throws on a disk error. */
   write(path: string): StoredSnapshot;
-  /** A usable file at `path` from before a restart. Null: there is none. */
+  /** Returns the valid snapshot that an earlier process wrote at `path`, or null if there is none. */
   find(path: string): StoredSnapshot | null;
-  /** Whether the log continues where this snapshot ends. */
+  /** Checks whether the Raft log continues where this snapshot ends. */
   isUsable(at: { readonly index: LogIndex; readonly term: Term }): boolean;
-  /** Offers it to a follower. Rejects if the follower refuses or cannot be reached. */
+  /** Offers the snapshot to a follower. Rejects if the follower refuses it or is unreachable. */
   offer(to: MemberId, offer: SnapshotOffer): Promise<void>;
-  /** Raft may check again whether the follower needs one. */
+  /**
+   * Reports to Raft that the transfer is over, so that Raft checks again whether the follower needs a
+   * snapshot.
+   */
   ended(to: MemberId): void;
 }
 
-/** Downloads at a time. */
+/** The largest number of followers that download at the same time. */
 export const UPLOADS_MAX = 2;
-/** A follower that requests nothing for this long loses its place. */
+/** An upload fails if the follower requests no chunk for this long. */
 export const STALLED_MS = 10_000;
-/** The shortest pause after a failure. Each further failure doubles it. */
+/** The backoff after a follower's first failed upload. Each further failure doubles it. */
 const COOL_MS_MIN = 500;
 const COOL_MS_MAX = 15_000;
-/** A file that nobody needed for this long is deleted. */
+/** The snapshot file is deleted after no follower has needed it for this long. */
 const UNWANTED_MS = 10 * 60_000;
 
 export class SnapshotUploads {
   readonly #ports: UploadPorts;
-  /** When each of them last requested a chunk. */
+  /** The followers that are downloading, each with the time of its last request for a chunk. */
   readonly #active = new Map<MemberId, { lastMs: number }>();
   readonly #waiting = new Set<MemberId>();
-  /** After a failure: until when each waits. Then Raft is informed. */
+  /**
+   * The followers whose upload has failed, each with the end of its backoff. Raft learns of the failure only
+   * then.
+   */
   readonly #cooling = new Map<MemberId, number>();
-  /** Failures in a row. */
+  /** The number of consecutive failed uploads for each follower. */
   readonly #failures = new Map<MemberId, number>();
   #current: { readonly snapshot: StoredSnapshot; readonly file: number } | null = null;
   #wantedAtMs = 0;
@@ -67,7 +75,7 @@ export class SnapshotUploads {
     return this.#active.size;
   }
 
-  /** Raft reports that this follower needs a snapshot. */
+  /** Called when Raft reports that this follower needs a snapshot. */
   wanted(to: MemberId): void {
     this.#cooling.delete(to);
     if (this.#active.has(to)) return;
@@ -75,7 +83,10 @@ export class SnapshotUploads {
     this.#startNext();
   }
 
-  /** A follower that was away may have restarted, and may not know the offer. */
+  /**
+   * Repeats the offer to a follower that has reconnected, because it may have restarted and lost the offer.
+   * Also cancels the follower's backoff.
+   */
   reconnected(to: MemberId): void {
     if (this.#current !== null && this.#active.has(to)) this.#offer(to, this.#current.snapshot);
     if (!this.#cooling.delete(to)) return;
@@ -83,7 +94,10 @@ export class SnapshotUploads {
     this.#ports.ended(to);
   }
 
-  /** Returns a chunk. Throws if there is none: then the follower waits for another offer. */
+  /**
+   * Returns a chunk of the snapshot. Throws if the snapshot is not offered to this follower, which must then
+   * wait for another offer.
+   */
   read(from: MemberId, id: string, offset: number): Uint8Array {
     const current = this.#current;
     const upload = this.#active.get(from);
@@ -98,7 +112,10 @@ export class SnapshotUploads {
     return chunk;
   }
 
-  /** The follower has finished. @param error what was wrong; null: it has the snapshot. */
+  /**
+   * Handles a follower's report that it has finished.
+   * @param error what was wrong with the snapshot, or null if the follower has it.
+   */
   done(from: MemberId, id: string, error: string | null): void {
     if (!this.#active.has(from) || this.#current?.snapshot.sha256 !== id) return;
     if (error === null) {
@@ -108,14 +125,18 @@ export class SnapshotUploads {
       this.#ports.ended(from);
       if (this.#active.size === 0 && this.#waiting.size === 0 && this.#cooling.size === 0) this.#remove();
     } else {
-      // Whatever is wrong with the file, the next one is written again.
+      // The file may be damaged. Unless another follower is downloading it, it is deleted, so that the next
+      // upload writes a new one.
       if (this.#active.size === 1) this.#remove();
       this.#failed(from, error);
     }
     this.#startNext();
   }
 
-  /** Call it now and then: it ends stalled downloads, reports failures, and deletes unused files. */
+  /**
+   * Fails stalled uploads, reports failures to Raft after their backoff, and deletes an unused snapshot file.
+   * Must be called periodically.
+   */
   look(): void {
     const nowMs = this.#ports.nowMs();
     for (const [to, { lastMs }] of [...this.#active]) {
@@ -132,7 +153,10 @@ export class SnapshotUploads {
     this.#startNext();
   }
 
-  /** The leadership is lost. The file stays for a while, because it may be needed again. */
+  /**
+   * Stops all uploads, because this member has lost the leadership. The file is retained, because it may be
+   * needed again.
+   */
   stop(): void {
     this.#active.clear();
     this.#waiting.clear();
@@ -176,7 +200,10 @@ export class SnapshotUploads {
     });
   }
 
-  /** The present file if it is usable, otherwise a new one. Followers that download an old one are offered the new one later. */
+  /**
+   * Returns the current snapshot if it is usable, and otherwise writes a new one. Followers that are
+   * downloading the old snapshot are offered the new one later.
+   */
   #usable(): StoredSnapshot {
     if (this.#current === null && !this.#hasLooked) {
       this.#hasLooked = true;

@@ -1,10 +1,11 @@
 /**
- * Finds the member with a different state. Equal logs give equal states, so a different one has a bug or was damaged, and members in
- * the minority must stop. Pure.
+ * Finds members whose cluster state differs from the majority's, by comparing hashes. Equal Raft logs give
+ * equal states, so a difference means a bug or damage, and the members in the minority must stop. The
+ * comparison is a pure function.
  */
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 
-/** The hash of a member's state at an index. */
+/** The hash of a member's cluster state at a Raft log index. */
 export interface HashReport {
   readonly memberId: MemberId;
   readonly index: LogIndex;
@@ -13,21 +14,21 @@ export interface HashReport {
 
 export interface HashView {
   readonly selfId: MemberId;
-  /** The members that a majority is counted of. */
+  /** The voters, among which a majority is required. */
   readonly voterIds: readonly MemberId[];
   /** The latest report of each other member. */
   readonly reports: readonly HashReport[];
-  /** This member's own hash at an index. Null: not known (any more, or yet). */
+  /** Returns this member's hash at an index, or null if it does not have that hash any more, or not yet. */
   hashAt(index: LogIndex): string | null;
 }
 
 export type HashVerdict =
   | { readonly kind: "equal" }
-  /** These differ from a majority that this member belongs to. */
+  /** This member belongs to a majority, and the members in `minority` differ from it. */
   | { readonly kind: "others-differ"; readonly minority: readonly HashReport[] }
-  /** A majority has another hash than this member at this index. */
+  /** A majority has the hash `hash` at this index, and this member has a different one. */
   | { readonly kind: "we-differ"; readonly index: LogIndex; readonly hash: string }
-  /** There is no majority for any hash, so it is unknown which is wrong. */
+  /** No hash has a majority, so it is unknown which members are wrong. */
   | { readonly kind: "undecided"; readonly differing: readonly HashReport[] };
 
 export function compareHashes(view: HashView): HashVerdict {
@@ -39,7 +40,8 @@ export function compareHashes(view: HashView): HashVerdict {
   if (differing.length === 0) return { kind: "equal" };
   const isMajority = (ids: readonly MemberId[]) =>
     voterIds.filter((id) => ids.includes(id)).length * 2 > voterIds.length;
-  // Hashes are chained: a member with the same hash at one index has applied the same entries.
+  // Members may report different indexes. The hashes are chained, so an equal hash at one index shows that
+  // the member has applied the same entries up to there.
   const agreeing = comparable.filter((report) => !differing.includes(report)).map(({ memberId }) => memberId);
   if (isMajority([selfId, ...agreeing])) return { kind: "others-differ", minority: differing };
   for (const { index, hash } of differing) {

@@ -1,8 +1,14 @@
-/** Measures how late this thread wakes up. A busy host or a long turn also delays its heartbeats. */
+/**
+ * Measures how late this thread wakes up. A busy host or a long iteration of the event loop delays the Raft
+ * heartbeats by the same time.
+ */
 
-/** Ten seconds of a leader's wake-ups. */
+/** Enough samples for ten seconds of a leader's wake-ups. */
 const SAMPLES_MAX = 200;
-/** With fewer samples the second largest means nothing. A follower at rest has one for each status of its member. */
+/**
+ * With fewer samples, the second largest delay is meaningless. An idle follower gets one sample for each
+ * status that its member publishes.
+ */
 const SAMPLES_MIN = 4;
 const WINDOW_MS = 10_000;
 
@@ -16,7 +22,10 @@ export class EventLoopDelay {
   #lateSinceMs: number | null = null;
   #lastLateAtMs = Number.NEGATIVE_INFINITY;
 
-  /** Adds a wake-up at `nowMs` that was planned `lateMs` earlier. */
+  /**
+   * Records a wake-up at `nowMs` that was `lateMs` late. `limitMs` is the delay above which the thread is
+   * considered late.
+   */
   add(lateMs: number, nowMs: number, limitMs: number): void {
     this.#samples.push({ atMs: nowMs, lateMs: Math.max(0, lateMs) });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
@@ -25,11 +34,11 @@ export class EventLoopDelay {
     else this.#lateSinceMs ??= nowMs;
   }
 
-  /** 0 with too few samples. */
+  /** Returns the 99th percentile of the delays in the last ten seconds, or 0 if there are too few samples. */
   p99Ms(nowMs: number): number {
     while (this.#samples[0] !== undefined && this.#samples[0].atMs < nowMs - WINDOW_MS) this.#samples.shift();
     if (this.#samples.length < SAMPLES_MIN) return 0;
-    // Of up to 200 samples that is the second largest.
+    // With at most 200 samples, the second largest delay stands for the 99th percentile.
     let worst = 0;
     let second = 0;
     for (const { lateMs } of this.#samples) {
@@ -43,7 +52,7 @@ export class EventLoopDelay {
     return second;
   }
 
-  /** Since when the 99th percentile is above the limit. Null: it is not. */
+  /** Since when the 99th percentile has been above the limit. Null if it is not above the limit. */
   get lateSinceMs(): number | null {
     return this.#lateSinceMs;
   }

@@ -1,7 +1,11 @@
 /**
- * What this member knows of the others, in memory only: their statuses, when those were true, when each member was last heard, and
- * whether it can be reached. The leader gets it from the members' statuses, the others from the leader's digest. So a new leader starts
- * with recent knowledge.
+ * Holds this member's observations of all members, in memory only: each member's latest status, when that
+ * status was current, the last contact with the member, and whether it is reachable.
+ *
+ * The leader fills the board from the statuses that the members send. A follower fills it from the leader's
+ * digest, so a newly elected leader starts with recent observations.
+ *
+ * A status never replaces a newer one of the same member, in whatever order they arrive.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
@@ -10,21 +14,27 @@ import { contentOf, isNews } from "./status-content.ts";
 
 interface Row {
   status: MemberStatus | null;
-  /** To recognise changes. Empty: the next status counts as changed. */
+  /**
+   * The status as `contentOf` formats it, which is compared to detect changes. If it is empty, the next
+   * status is treated as changed.
+   */
   content: string;
-  /** From this sequence number on all statuses are known to have said the same. */
+  /** All statuses from this sequence number on are known to have the same content. */
   since: number;
   statusAtMs: number;
   heardAtMs: number;
-  /** By this member's own connection. */
+  /** Whether this member has a connection to that member. */
   isConnectedHere: boolean;
-  /** By the leader's connection. Null before the first digest. */
+  /** Whether the leader has a connection to that member. Null before the leader's first digest. */
   isConnectedThere: boolean | null;
-  /** The connection broke after this status. */
+  /**
+   * True if the connection to the member broke after this status, so that its process may have restarted
+   * since.
+   */
   isPast: boolean;
-  /** As in `Observation`. */
+  /** True if the member has closed its connection cleanly, and has not connected since. */
   hasHungUp: boolean;
-  /** Earlier processes of the member. Their statuses do not count any more. */
+  /** The boot ids of the member's earlier processes, whose statuses are ignored. */
   readonly pastBootIds: Set<string>;
 }
 
@@ -36,45 +46,57 @@ export class ObservationBoard {
   #news = 0;
   #ownVersion = 0;
   #ownNews = 0;
+  /** The number of full statuses that the board has accepted. */
   #sequences = 0;
 
   constructor(ownId: MemberId) {
     this.#ownId = ownId;
   }
 
-  /** Grows with every change, except the times at which members were heard or repeated their status. */
+  /** Increases with every change, except a change of the time of a last contact or of a repeated status. */
   get version(): number {
     return this.#version;
   }
 
-  /** `version` and `news` without this member's own statuses, which its main thread has already. */
+  /**
+   * `version` and `news` without the changes of this member's own status, which its main thread already has.
+   */
   get ofOthers(): { readonly version: number; readonly news: number } {
     return { version: this.#version - this.#ownVersion, news: this.#news - this.#ownNews };
   }
 
-  /** Grows whenever whoever has the last digest could no longer make the present one of `repeats`. */
+  /**
+   * Increases whenever a follower could not derive the current digest from the last digest and the status
+   * ages (`Ages.repeats`), and so needs a full digest.
+   */
   get edition(): number {
     return this.#version + this.#sequences;
   }
 
-  /** How many members are known. */
+  /** The number of members on the board. */
   get size(): number {
     return this.#rows.size;
   }
 
-  /** Grows with changes that other members should learn at once. */
+  /** Increases with every significant change, which the other members should learn immediately. */
   get news(): number {
     return this.#news;
   }
 
-  /** Sets whose connections count: the leader's, except for the connection to the leader itself. */
+  /**
+   * Sets the Raft leader. A member is reported as connected if the leader has a connection to it. Only for
+   * the leader itself does this member's connection decide.
+   */
   setLeader(leaderId: MemberId | null): void {
     if (this.#leaderId === leaderId) return;
     this.#leaderId = leaderId;
     this.#forgetLeadersView();
   }
 
-  /** @returns whether the status has changed. False also if it came too late to count. */
+  /**
+   * Records a member's full status.
+   * @returns whether the status has changed. Returns false for an outdated status, which is ignored.
+   */
   takeStatus(from: MemberId, { status, ageMs }: Omit<AgedStatus, "host">, nowMs: number): boolean {
     const row = this.#row(from);
     if (!isNewer(row, status)) return false;
@@ -83,7 +105,7 @@ export class ObservationBoard {
       row.statusAtMs = Math.max(row.statusAtMs, nowMs - ageMs);
       return false;
     }
-    // The status is from a process that ended before the known one started.
+    // The status comes from a process that exited before the member's known process started.
     if (isOtherLife && isEarlierLife(status, row, nowMs - ageMs)) {
       row.pastBootIds.add(status.bootId);
       return false;
@@ -92,16 +114,17 @@ export class ObservationBoard {
       row.pastBootIds.add(row.status?.bootId ?? "");
       row.statusAtMs = 0;
     }
-    // A status in between may have been another.
+    // The run of equal statuses starts anew, because a status in between may have had other content.
     row.since = status.sequence;
     this.#sequences += 1;
     return this.#replace(row, status, contentOf(status), nowMs - ageMs);
   }
 
   /**
-   * A status by its age alone. It has the same effect as all of it.
+   * Records an unchanged status of which only the age was sent. The effect is the same as that of the full
+   * status.
    *
-   * @returns as `takeStatus`. Null: the status that it repeats is not known here.
+   * @returns the same as `takeStatus`, or null if this member does not have the status that is repeated.
    */
   takeRepeat(
     { memberId, bootId, since, sequence, statusAgeMs, heardAgeMs }: Repeat,
@@ -139,7 +162,10 @@ export class ObservationBoard {
     return isNew;
   }
 
-  /** A member's status by its age alone, in whole milliseconds. Null: it has none. */
+  /**
+   * Returns a member's status in the short form that has only its ages, in whole milliseconds. Returns null
+   * if the member has no status on the board.
+   */
   repeatOf(memberId: MemberId, nowMs: number): Repeat | null {
     const row = this.#rows.get(memberId);
     if (row?.status == null) return null;
@@ -149,20 +175,24 @@ export class ObservationBoard {
     return { memberId, bootId, since: row.since, sequence, statusAgeMs, heardAgeMs };
   }
 
-  /** This member's own status. Null: it has none yet. */
+  /** This member's own status. Null if it has not published one yet. */
   get own(): { readonly status: MemberStatus; readonly atMs: number } | null {
     const row = this.#rows.get(this.#ownId);
     return row?.status == null ? null : { status: row.status, atMs: row.statusAtMs };
   }
 
-  /** The leader's knowledge of all members. This member knows its own status better. */
+  /**
+   * Records the leader's observations of all members. The entry for this member is skipped, because this
+   * member has a more recent status of itself.
+   */
   takeDigest(entries: readonly DigestEntry[], nowMs: number): void {
     for (const { status, statusAgeMs, heardAgeMs, isConnected } of entries) {
       if (status.memberId === this.#ownId) continue;
       const row = this.#row(status.memberId);
       this.takeStatus(status.memberId, { status, ageMs: statusAgeMs }, nowMs);
       row.heardAtMs = Math.max(row.heardAtMs, nowMs - heardAgeMs);
-      // The leader goes on repeating this status when the member's next process connects.
+      // The status is flagged as predating the disconnection, because the leader keeps repeating it after the
+      // member's next process has connected.
       if (!isConnected) row.isPast = true;
       if (row.isConnectedThere !== isConnected) {
         row.isConnectedThere = isConnected;
@@ -193,7 +223,7 @@ export class ObservationBoard {
     row.hasHungUp = true;
   }
 
-  /** The observations of all members with a status, this one included. */
+  /** Returns the observations of all members that have a status, including this member. */
   observations(nowMs: number): readonly Observation[] {
     const observations: Observation[] = [];
     for (const [id, row] of this.#rows) {
@@ -212,7 +242,7 @@ export class ObservationBoard {
     return observations;
   }
 
-  /** The digest for the other members. */
+  /** Returns the digest that the leader sends to the other members. */
   digest(nowMs: number): readonly DigestEntry[] {
     return this.observations(nowMs).map(({ status, statusAtMs, heardAtMs, isConnected }) => ({
       status,
@@ -223,11 +253,12 @@ export class ObservationBoard {
   }
 
   /**
-   * Forgets removed members. Their connections are remembered all the same: a joining member replays old entries in which the others
-   * are no members yet, and nobody reports the connections again later.
+   * Forgets the statuses of members that are not in `ids`, but remembers their connections. A joining member
+   * replays old entries in which the others are not members yet, and their connections would not be reported
+   * a second time.
    */
   keepOnly(ids: ReadonlySet<MemberId>): void {
-    // Iterates over a copy, because remaining rows are added again.
+    // The loop iterates over a copy, because it adds the rows of connected members again.
     for (const [id, { isConnectedHere, status }] of [...this.#rows]) {
       if (ids.has(id) || id === this.#ownId) continue;
       this.#rows.delete(id);
@@ -243,13 +274,17 @@ export class ObservationBoard {
     return row.isConnectedThere ?? row.isConnectedHere;
   }
 
-  /** Until the next digest this member's own connections count, and the next statuses count as changed. */
+  /**
+   * Discards what the leader has reported of its connections. Until the next digest this member's own
+   * connections decide, and each member's next status is treated as changed.
+   */
   #forgetLeadersView(): void {
     this.#version += 1;
     this.#news += 1;
     for (const row of this.#rows.values()) {
       row.isConnectedThere = null;
-      // Under another leader a repeated status counts as changed: a new leader counts only statuses that came since.
+      // Even a repeated status must be treated as a change, because a new leader trusts only statuses that
+      // have arrived since its election.
       row.content = "";
     }
   }
@@ -276,8 +311,9 @@ export class ObservationBoard {
 }
 
 /**
- * Statuses with a process counter are compared by it. For others the time must do, which can be wrong if a status waited for a frozen
- * process, because its age is from when it was sent.
+ * Checks whether a status comes from an earlier process than the status on the board. The processes'
+ * incarnation numbers (`life`) decide. If a status has none, the times decide. That can be wrong for a status
+ * that waited in the buffer of a frozen process, because its age was measured when it was sent.
  */
 function isEarlierLife({ life }: MemberStatus, row: Row, atMs: number): boolean {
   const known = row.status?.life;

@@ -1,8 +1,10 @@
 /**
- * When members were last heard, and when their statuses were last true, in memory that both threads share. These change with every
- * heartbeat, and no thread is woken for that.
+ * Shares two times of each observation between the Raft worker and the main thread: the last contact with the
+ * member, and when its status was last current. These times change with every heartbeat, and shared memory
+ * lets the worker update them without waking the main thread.
  *
- * Each list of observations has memory of its own. So a time is never read beside another status than the one that it is about.
+ * Each list of observations gets a separate buffer, so a time is never read together with a different status
+ * than the one to which it belongs.
  */
 import type { Observation } from "../../cluster/observation.ts";
 
@@ -16,7 +18,10 @@ export function newTimes(observations: readonly Observation[]): ObservationTimes
   return times;
 }
 
-/** @param observations of the same members, in the same order, as when `times` was made. */
+/**
+ * Updates the shared times.
+ * @param observations must have the same members, in the same order, as when `times` was created.
+ */
 export function writeTimes(times: ObservationTimes, observations: readonly Observation[]): void {
   observations.forEach(({ statusAtMs, heardAtMs }, index) => {
     times[2 * index] = statusAtMs;
@@ -24,7 +29,10 @@ export function writeTimes(times: ObservationTimes, observations: readonly Obser
   });
 }
 
-/** The observation at `index` of its list with its latest times, by a clock that is `offsetMs` ahead of the worker's. */
+/**
+ * Returns the observation at `index` of its list with its latest times, converted to a clock that is
+ * `offsetMs` ahead of the worker's.
+ */
 export function withTimes(
   observation: Observation,
   times: ObservationTimes,

@@ -1,9 +1,12 @@
-/** The maximum of the last ten seconds, and how often a limit was exceeded. */
+/**
+ * Tracks the longest duration that was measured in the last ten seconds, and how many durations exceeded a
+ * limit.
+ */
 
 const BUCKET_MS = 1000;
 const BUCKETS = 10;
 
-/** How long a measurement counts. */
+/** How long a measurement remains in the window. */
 export const RECENT_MS = BUCKET_MS * BUCKETS;
 
 interface Bucket {
@@ -17,7 +20,7 @@ export class SlidingMax {
   readonly #slowMs: number;
   readonly #buckets: Bucket[] = [];
 
-  /** @param slowMs longer measurements count as slow. */
+  /** @param slowMs the duration above which a measurement is counted as slow. */
   constructor(slowMs: number) {
     this.#slowMs = slowMs;
   }
@@ -35,7 +38,7 @@ export class SlidingMax {
     if (durationMs > this.#slowMs) bucket.slowCount += 1;
   }
 
-  /** 0 without measurements. */
+  /** Returns the longest duration in the window, or 0 if there is no measurement. */
   worstMs(nowMs: number): number {
     return this.#recent(nowMs).reduce((worst, bucket) => Math.max(worst, bucket.worstMs), 0);
   }

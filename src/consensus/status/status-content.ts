@@ -1,14 +1,23 @@
-/** How much a status differs from the one before it: not at all, by what moves under load, or by news. */
+/**
+ * Classifies how a status differs from the previous one: not at all, only in its progress (LSNs, ages and
+ * other values that change constantly under load), or significantly.
+ */
 import type { MemberStatus } from "../../cluster/observation.ts";
 
 const SLOW_STEP_MS = 250;
 const FREE_DIGITS = 3;
 
-/** What changes with every status of a server that is written to, or by time alone. The leader decides by it; nobody else is woken. */
+/**
+ * Matches the progress fields in a status's JSON, which change with every status of a server that is written
+ * to, or merely with time. The leader's decisions use these fields, but a change in them wakes no other loop.
+ */
 const MOVING =
   /"(?:(?:written|flushed|received|replayed)Lsn|logIndex|(?:held|ago|seenAt|leaseStamp|remaining)Ms|bytesPerSecond|freeBytes)":[\d.]+/g;
 
-/** Statuses with the same content differ only in their number, and in the noise of the disks' measurements. */
+/**
+ * Formats a status for comparison. Two statuses with the same content differ only in their sequence number,
+ * and in the noise of their disk measurements.
+ */
 export function contentOf(status: MemberStatus): string {
   const disks = status.disks?.map((disk) => ({
     ...disk,
@@ -19,7 +28,7 @@ export function contentOf(status: MemberStatus): string {
   return JSON.stringify({ ...status, sequence: 0, disks });
 }
 
-/** Whether two contents differ in more than what moves. */
+/** Checks whether two results of `contentOf` differ in more than their progress fields. */
 export function isNews(before: string, content: string): boolean {
   return content !== before && content.replace(MOVING, "") !== before.replace(MOVING, "");
 }

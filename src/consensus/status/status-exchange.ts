@@ -1,8 +1,11 @@
 /**
- * How members exchange their statuses: each sends its own to the leader, and the leader sends all to everybody. They are kept in memory
- * only. A new leader gets each member's status as soon as that follows it, so it knows everything after one round trip.
+ * Exchanges the members' statuses, which exist only in memory. Each member sends its status to the Raft
+ * leader, and the leader sends a *digest* of all statuses to every member. A member sends its status to a new
+ * leader as soon as it follows that leader, so the leader has all statuses after one round trip.
  *
- * A whole status travels when it has changed. Otherwise its age rides on a heartbeat or its answer, and whoever lacks the status says so.
+ * A full status is sent only when it has changed. Otherwise only its age is sent, together with a heartbeat
+ * or a heartbeat response. A member that gets the age of a status that it does not have requests the full
+ * status.
  */
 import { defined } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
@@ -13,16 +16,22 @@ import type { KnownHealth } from "../leadership/hand-over.ts";
 import type { HashReport } from "./compare-hashes.ts";
 import { ObservationBoard } from "./observation-board.ts";
 
-/** How often an unchanged status or digest is repeated to a member that takes no ages. */
+/**
+ * The interval at which an unchanged status or digest is repeated to a member whose release does not
+ * understand status ages.
+ */
 export const REPEAT_MS = 500;
-/** Ages are at least so far apart. Each heartbeat of a group at rest takes them along. */
+/**
+ * The shortest interval between two transmissions of status ages to a member. In an idle Raft group, each
+ * heartbeat carries them.
+ */
 export const AGES_MS = REPEAT_MS / 2;
 
 export interface ExchangePorts {
   readonly selfId: MemberId;
   nowMs(): number;
   leaderId(): MemberId | null;
-  /** All other members. */
+  /** Returns the ids of all members except this one. */
   otherIds(): readonly MemberId[];
   host(): HostReport;
   takesAges(id: MemberId): boolean;
@@ -35,10 +44,14 @@ export class StatusExchange {
   readonly #ports: ExchangePorts;
   readonly #hosts = new Map<MemberId, { readonly host: HostReport; readonly atMs: number }>();
   readonly #agesSentAtMs = new Map<MemberId, number>();
-  /** Members that take this one to know more than it does. */
+  /**
+   * The members from which this member lacks a full status or digest. The next status ages to each of them
+   * request it.
+   */
   readonly #lackedFrom = new Set<MemberId>();
   #statusSentAtMs = Number.NEGATIVE_INFINITY;
   #digestSentAtMs = Number.NEGATIVE_INFINITY;
+  /** The board's `news` when the last digest was sent to all members. -1 forces another digest. */
   #digestedNews = -1;
   #digestedEdition = -1;
   #isDigestDue = false;
@@ -48,19 +61,22 @@ export class StatusExchange {
     this.board = new ObservationBoard(ports.selfId);
   }
 
-  /** The members' reports about their hosts. */
+  /** The members' latest reports on their hosts. */
   get health(): readonly KnownHealth[] {
     return [...this.#hosts].map(([memberId, { host, atMs }]) => ({ ...host, memberId, atMs }));
   }
 
-  /** The members' hashes of their states. */
+  /** The members' latest hashes of their cluster state. */
   get hashes(): readonly HashReport[] {
     return [...this.#hosts].flatMap(([memberId, { host }]) =>
       host.stateHash === null ? [] : [{ memberId, ...host.stateHash }],
     );
   }
 
-  /** @param status a number: that of a status which says the same as the last one. */
+  /**
+   * Records this member's status, and sends it to the leader if it has changed.
+   * @param status the full status, or only its sequence number if its content is unchanged.
+   */
   publish(status: MemberStatus | number, atMs: number): void {
     const { selfId } = this.#ports;
     const nowMs = this.#ports.nowMs();
@@ -80,7 +96,8 @@ export class StatusExchange {
   }
 
   takeDigest(from: MemberId, digest: readonly DigestEntry[]): void {
-    // A former leader may not know yet that it was replaced.
+    // Only the current leader's digest is accepted, because a former leader may not know yet that it was
+    // replaced.
     if (from === this.#ports.leaderId()) this.board.takeDigest(digest, this.#ports.nowMs());
     else this.#lackedFrom.add(from);
   }
@@ -102,18 +119,22 @@ export class StatusExchange {
     this.board.setConnected(id, isConnected);
     if (!isConnected) return;
     if (id === this.#ports.leaderId()) this.sendStatus();
-    // A new connection gets everything that is known at once.
+    // This makes the leader send a full digest promptly, so that the newly connected member gets all
+    // statuses.
     this.#digestedNews = -1;
   }
 
-  /** The leader has changed, or there is none. */
+  /** Must be called when another member has become the leader, or the leader was lost. */
   leaderChanged(): void {
     this.board.setLeader(this.#ports.leaderId());
     this.#digestedNews = -1;
     this.sendStatus();
   }
 
-  /** What travels with one of Raft's messages, if that is due. A leader of an older release is sent the whole status instead. */
+  /**
+   * Returns the status ages to send with a Raft message, or null if none are due. A leader whose release does
+   * not understand ages is sent the full status instead.
+   */
   agesBeside({ type, to }: Message): Ages | null {
     const isAnswer = type === "heartbeat-response";
     if (type !== "heartbeat" && !isAnswer) return null;
@@ -133,7 +154,10 @@ export class StatusExchange {
     return { repeats, host: isAnswer ? this.#ports.host() : null, isLacking };
   }
 
-  /** Also if only the leader can connect: it hears this member then, and would go on believing its last status. */
+  /**
+   * Sends this member's full status to the leader. It is sent even if only the leader can open a connection.
+   * The leader then still has contact with this member, and would otherwise keep trusting its last status.
+   */
   sendStatus(): void {
     const leaderId = this.#ports.leaderId();
     const { own } = this.board;
@@ -145,9 +169,11 @@ export class StatusExchange {
   }
 
   /**
-   * For a leader, at each turn: sends news at once, but at most once in `heartbeatMs`. What has only moved goes in place of the next ages.
+   * Sends the digest if it is due. The leader calls this in each iteration. A significant change is sent
+   * immediately, but at most once per `heartbeatMs`. If only progress has changed, the digest is sent when
+   * the next status ages would be due.
    *
-   * @returns whether news wait for a later turn.
+   * @returns whether a significant change must wait for a later iteration.
    */
   sendDigest(heartbeatMs: number): boolean {
     const nowMs = this.#ports.nowMs();

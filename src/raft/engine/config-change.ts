@@ -7,19 +7,22 @@ import { syncProgress } from "./roles.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 
 /**
- * Configuration changes by joint consensus (Raft §6), in effect as soon as they are appended.
+ * Changes the configuration of the Raft group, by joint consensus (Raft §6). A configuration takes effect as
+ * soon as its entry is appended.
  *
  * ```
- *   {1,2,3} --one voter more or less-------------------------> {1,2,3,4}
- *   {1,2,3} --anything else--> {4,5,6} and {1,2,3} --committed--> {4,5,6}
+ *     {1,2,3} --one voter more or less-------------------------> {1,2,3,4}
+ *     {1,2,3} --anything else--> {4,5,6} and {1,2,3} --committed--> {4,5,6}
  * ```
  *
- * If the voters differ by one member, every old majority overlaps with every new one. Otherwise a quorum of both is needed
- * until the joint configuration is committed. Then the leader leaves it, with an entry that changes nothing else. That entry
- * does not repeat the desired target: two targets could replace each other for ever.
+ * If the old and the new voters differ by one member, every old majority overlaps with every new majority, so
+ * one entry is enough. Otherwise the configuration is joint, and needs a quorum of both sets of voters until
+ * it is committed. Then the leader leaves the joint configuration, with an entry that changes nothing else.
+ * That entry does not repeat the requested target, because two targets could then replace each other for
+ * ever.
  */
 
-/** The desired voters, and the members that only receive the log. */
+/** The configuration that a change should reach: the voters, and the learners, which only receive the log. */
 export interface ConfigTarget {
   readonly voters: readonly MemberId[];
   readonly learners: readonly MemberId[];
@@ -30,29 +33,36 @@ export type ConfigRefusal =
   | "transferring"
   /** This leader has not committed an entry of its own term yet. */
   | "not-ready"
-  /** Another change is not committed yet, or its joint configuration not left. */
+  /** Another change is not committed yet, or the group has not left that change's joint configuration. */
   | "config-pending"
   | "no-voters"
   | "too-many-voters"
-  /** A new voter is not heard, or far behind. It must be a learner until it has caught up. */
+  /**
+   * A new voter has not responded recently, or is far behind. The member must be a learner until it has
+   * caught up.
+   */
   | "not-caught-up"
-  /** Too few of the new voters are heard: the group would stop with this change. */
+  /**
+   * Too few voters of the new configuration have responded recently, so the group would have no quorum after
+   * the change.
+   */
   | "quorum-unreachable";
 
 export type ConfigAnswer =
-  /** `id` is null if there was nothing to change. */
+  /** `id` identifies the appended configuration entry. It is null if there was nothing to change. */
   | { readonly ok: true; readonly id: EntryId | null }
   | { readonly ok: false; readonly reason: ConfigRefusal; readonly leaderId: MemberId | null };
 
-/** More voters make each commit slower and a group hardly safer. */
+/** The largest number of voters. More voters would make each commit slower, and the group hardly safer. */
 export const VOTERS_MAX = 7;
 
 /**
- * Leader only: changes the group to `target`, with one entry, or with two for a joint configuration.
+ * Changes the group's configuration to `target`. Only the leader can do so. A change takes one entry, or two
+ * entries if it needs a joint configuration.
  *
- * Only one change at a time, and only after an entry of this leader's term is committed. Otherwise two leaders of
- * different terms could each change one member, and decide with quorums that do not overlap (Ongaro on raft-dev,
- * 2015).
+ * A leader makes only one change at a time, and only after an entry of its own term is committed. Otherwise
+ * two leaders of different terms could each change one member, and then decide with quorums that do not
+ * overlap (Ongaro on raft-dev, 2015).
  */
 export function changeConfig(state: EngineState, target: ConfigTarget): ConfigAnswer {
   const { role, leaderId, membership } = state;
@@ -74,7 +84,10 @@ export function changeConfig(state: EngineState, target: ConfigTarget): ConfigAn
   return { ok: true, id: appendConfig(state, changed) };
 }
 
-/** Leaves a committed joint configuration, whoever started it. */
+/**
+ * Appends the entry that leaves a joint configuration, once that configuration is committed. An earlier
+ * leader may have started the change.
+ */
 export function leaveJoint(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
   if (!isJoint(config) || leader.transfer !== null) return;
@@ -88,8 +101,8 @@ export function leaveJoint(state: EngineState, leader: LeaderRole): void {
 }
 
 /**
- * The next configuration on the way to `target`. Null: it is reached, or will be when the joint configuration is
- * left.
+ * Returns the next configuration that leads to `target`. Returns null if the target is reached already, or
+ * will be reached when the group leaves its joint configuration.
  */
 export function planConfig(current: ClusterConfig, target: ConfigTarget): ClusterConfig | null {
   const voters = unique(target.voters);
@@ -102,7 +115,8 @@ export function planConfig(current: ClusterConfig, target: ConfigTarget): Cluste
   return {
     voters,
     outgoing: current.voters,
-    // No member is a voter and a learner at once: members of the old majority vote as long as that counts.
+    // No member is a voter and a learner at once. So an outgoing voter becomes a learner only when the group
+    // leaves the joint configuration, and votes until then.
     learners: learners.filter((id) => !current.voters.includes(id)),
     learnersNext: learners.filter((id) => current.voters.includes(id)),
   };

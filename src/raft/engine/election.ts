@@ -4,27 +4,45 @@ import { voteOutcome, votersOf } from "./quorum.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 import type { EngineState } from "./state.ts";
 
-/** Elections: asking for votes, giving them, counting them (Raft §5.2, §5.4.1; pre-vote: thesis §9.6). */
+/**
+ * Raft elections: requesting, granting and counting votes (Raft §5.2 and §5.4.1, and thesis §9.6 for
+ * PreVote).
+ *
+ * A member whose election timeout has expired first runs a pre-vote, which changes no term. The member starts
+ * a real election only if a quorum would vote for it. Each member votes at most once per term, and only for a
+ * candidate whose log is at least as up to date as its own. So a term has at most one leader, and that leader
+ * has every committed entry.
+ */
 
 type VoteRequest = Extract<Message, { type: "pre-vote" | "vote" }>;
 type VoteResponse = Extract<Message, { type: "pre-vote-response" | "vote-response" }>;
 
-/** Time passes for a member that does not lead. After the election timeout it asks whether it could win (Raft §5.2). */
+/**
+ * Advances the timers of a member that is not the leader. When the election timeout expires, the member
+ * starts a pre-vote if it may campaign (Raft §5.2).
+ */
 export function tickElection(state: EngineState, ticks: number): void {
   state.quietTicks += ticks;
   state.electionElapsed += ticks;
   if (state.electionElapsed >= state.patienceTicks && state.isPromotable) startPreVote(state);
 }
 
-/** The connection to the leader broke, so its silence is no rest. */
+/**
+ * Cancels the extra time (`Timing.slackTicks`) that a follower grants an idle leader. It is called when the
+ * connection to the leader breaks, because missing heartbeats then cannot be explained by an idle group.
+ */
 export function endSlack(state: EngineState): void {
   state.quietTicks = Math.max(0, state.quietTicks);
   state.electionElapsed = Math.max(0, state.electionElapsed);
 }
 
 /**
- * This member has proof that its leader's process has ended. It is loyal no more, and campaigns without a timeout. All voters learn that
- * within a moment, so they take turns, a heartbeat apart, and the first waits until the others have their proof, too.
+ * Handles proof that the leader's process has exited. This member drops its leader stickiness, and campaigns
+ * without waiting for the election timeout.
+ *
+ * All voters get the proof at almost the same moment. So they campaign in the order of their ids, one
+ * heartbeat interval apart. The first voter waits a third of an interval, so that the others have their proof
+ * by then and will vote.
  */
 export function giveUpLeader(state: EngineState): void {
   const { heartbeatTicks, electionTicksMin } = state.timing;
@@ -35,30 +53,37 @@ export function giveUpLeader(state: EngineState): void {
   state.electionElapsed = state.patienceTicks - Math.ceil((turn + 1 / 3) * heartbeatTicks);
 }
 
-/** Asks whether a campaign would succeed. An only voter knows that, and continues at once. */
+/**
+ * Starts a pre-vote, which asks the voters whether they would elect this member. The only voter of a group
+ * needs no answers, and starts the real election at once.
+ */
 export function startPreVote(state: EngineState): void {
   becomePreCandidate(state);
   askForVotes(state, "pre-vote", false);
   countVotes(state);
 }
 
-/** @param isTransfer the leader wants this election, so voters may ignore that they have just heard it. */
+/**
+ * Starts a real election in the next term.
+ * @param isTransfer true if the leader has requested this election, so that voters ignore leader stickiness.
+ */
 export function startVote(state: EngineState, isTransfer: boolean): void {
   becomeCandidate(state);
   askForVotes(state, "vote", isTransfer);
 }
 
 /**
- * Leader stickiness (thesis §4.2.3): a member that heard a leader within the minimum election timeout does not vote
- * for another. PreVote alone does not stop a removed member whose log is up to date.
+ * Checks whether leader stickiness (thesis §4.2.3) forbids this member to vote. A leader, and a member that
+ * has had contact with a leader within the minimum election timeout, votes for no other member. PreVote alone
+ * does not stop a removed member whose log is up to date from disrupting the group.
  */
 export function isLoyal(state: EngineState): boolean {
   return state.role.kind === "leader" || state.quietTicks < state.timing.electionTicksMin;
 }
 
 /**
- * Any member may ask, and every member answers, whatever its own configuration says: it may be outdated (thesis
- * §4.1).
+ * Answers a request for a vote or a pre-vote. Any member may ask and every member answers, whatever the
+ * answering member's configuration says, because that configuration may be outdated (thesis §4.1).
  */
 export function handleVoteRequest(state: EngineState, message: VoteRequest): void {
   const isFree =
@@ -67,8 +92,9 @@ export function handleVoteRequest(state: EngineState, message: VoteRequest): voi
     (message.type === "pre-vote" && message.term > state.term);
   const isGranted = isFree && state.log.isUpToDate(message.last);
   if (message.type === "pre-vote") {
-    // A granted pre-vote repeats the requested term. With the sender's own, lower term it would be dropped as old,
-    // and a member with an old term could never help to finish an election.
+    // The response to a granted pre-vote carries the requested term. If it carried this member's lower term,
+    // the candidate would drop it as stale, and a member with an old term could never help to finish an
+    // election.
     const term: Term = isGranted ? message.term : state.term;
     state.send(message.from, { type: "pre-vote-response", isGranted }, term);
     return;
@@ -79,7 +105,10 @@ export function handleVoteRequest(state: EngineState, message: VoteRequest): voi
   state.resetPatience();
 }
 
-/** A vote or pre-vote has arrived. It is ignored if it belongs to an election that is over. */
+/**
+ * Handles the response to a vote or pre-vote request. A response that belongs to an earlier election is
+ * ignored.
+ */
 export function handleVoteResponse(state: EngineState, message: VoteResponse): void {
   const { role } = state;
   const isAwaited =
@@ -89,7 +118,10 @@ export function handleVoteResponse(state: EngineState, message: VoteResponse): v
   if (isAwaited) recordVote(state, message.from, message.isGranted);
 }
 
-/** Only the first answer of each voter counts. */
+/**
+ * Records a voter's answer, and acts on the election's outcome if that is decided. Only the first answer of
+ * each voter is counted.
+ */
 export function recordVote(state: EngineState, from: MemberId, isGranted: boolean): void {
   const { role } = state;
   if (role.kind !== "candidate" && role.kind !== "pre-candidate") return;

@@ -43,30 +43,50 @@ export interface EngineOptions {
   readonly stored: StoredRaft;
   readonly reader: LogReader;
   readonly timing: Timing;
-  /** Each member needs its own. With equal numbers all members would campaign at the same time, for ever. */
+  /**
+   * The source of the random election timeouts. Each member needs a different seed, because members with
+   * equal timeouts would campaign at the same time for ever.
+   */
   readonly random: Random;
   readonly limits?: Partial<EngineLimits>;
 }
 
 /**
- * Work for the engine's driver, in this order: send `urgent`; write `snapshot`, `entries` and `hard` to disk; apply
- * `committed`, in the same transaction or later; call `persisted()`; send `messages`, which may depend on the write.
- * `reads` and `snapshotsWanted` are notices for the driver.
+ * One batch of work for the engine's driver. The driver must do the work in this order:
+ * 1. Send `urgent`.
+ * 2. Write `snapshot`, `entries` and `hard` to disk.
+ * 3. Apply `committed`, in the same transaction or later.
+ * 4. Call `Engine.persisted()`.
+ * 5. Send `messages`, which may depend on the write.
+ *
+ * `reads` and `snapshotsWanted` only inform the driver.
  */
 export interface Ready {
-  /** A leader's appends and heartbeats. They travel while its own disk writes (thesis §10.2.1). */
+  /**
+   * A leader's appends and heartbeats. They may be sent while the leader's own disk is still writing (thesis
+   * §10.2.1).
+   */
   readonly urgent: readonly Message[];
-  /** Replaces the state machine and the log, before `entries`. */
+  /**
+   * A received snapshot, which replaces the state machine and the log before `entries` are written. Null if
+   * there is none.
+   */
   readonly snapshot: StagedSnapshot | null;
   readonly entries: readonly Entry[];
-  /** Null: unchanged. */
+  /** The term, vote and commit index to store. Null if they have not changed. */
   readonly hard: HardState | null;
   readonly committed: readonly Entry[];
-  /** False: a power failure may undo this write, because nothing that is sent depends on it. */
+  /**
+   * Whether the write must be synced. If false, a power failure may undo the write, because no message
+   * depends on it.
+   */
   readonly mustSync: boolean;
   readonly messages: readonly Message[];
   readonly reads: readonly ReadState[];
-  /** Followers that need a snapshot. `reportSnapshot` reports how each transfer ended. */
+  /**
+   * The followers that need a snapshot. The driver must call `reportSnapshot` when each transfer has finished
+   * or failed.
+   */
   readonly snapshotsWanted: readonly MemberId[];
 }
 
@@ -74,19 +94,28 @@ export type ProposeAnswer =
   | { readonly ok: true; readonly ids: readonly EntryId[] }
   | {
       readonly ok: false;
-      /** `overloaded`: too many entries wait for their commit. Nothing of this proposal was accepted. */
+      /**
+       * `overloaded` means that too many bytes of entries are waiting to be committed. No part of a refused
+       * proposal was accepted.
+       */
       readonly reason: "not-leader" | "transferring" | "overloaded";
       readonly leaderId: MemberId | null;
     };
 
 export interface FollowerStatus {
   readonly id: MemberId;
-  /** The follower has everything up to here on disk. */
+  /** The highest index up to which the follower is known to have the leader's log on disk. */
   readonly matchIndex: LogIndex;
-  /** The follower was heard within the minimum election timeout. */
+  /**
+   * True if the follower has responded within the minimum election timeout plus `Timing.slackTicks`. A new
+   * follower is active at first.
+   */
   readonly isActive: boolean;
   readonly state: Progress["state"];
-  /** As a voter, this follower would not slow the group down. */
+  /**
+   * True if the follower is so close to the end of the leader's log that it would not slow the group down as
+   * a voter.
+   */
   readonly isCaughtUp: boolean;
 }
 
@@ -97,32 +126,47 @@ export interface EngineStatus {
   readonly commitIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** Everything up to here was compacted away. */
+  /** The index up to which the log has been compacted away. */
   readonly floorIndex: LogIndex;
-  /** The latest configuration, committed or not. This one is in effect. */
+  /**
+   * The configuration that is in effect, which is the latest one in the log, whether or not it is committed.
+   */
   readonly config: ClusterConfig;
   readonly isConfigPending: boolean;
-  /** This member leads, and an entry of its own term is committed and applied: its state has every earlier commit. */
+  /**
+   * True if this member is the leader, and an entry of its own term is committed and applied. Its state
+   * machine then includes everything that earlier leaders committed.
+   */
   readonly isReady: boolean;
   readonly isTransferring: boolean;
-  /** Empty unless leading. */
+  /** The leader's view of each follower. Empty if this member is not the leader. */
   readonly followers: readonly FollowerStatus[];
 }
 
 /**
- * Raft as a state machine: events go in (`tick`, `step`, `propose`, …), work comes out (`ready`). It has no clock,
- * disk, network or randomness of its own, so a simulator can run it for a thousand years.
+ * The Raft algorithm as a pure state machine. Events go in (`tick`, `step`, `propose`, …), and work comes out
+ * (`ready`). The engine has no clock, disk, network or randomness of its own, so the simulator runs the same
+ * code as a real member, in virtual time.
+ *
+ * The driver takes a batch of work from `ready`, writes it to disk, and calls `persisted`. No event may go in
+ * between these two calls. A message that depends on a write is sent only after the write, and a member
+ * counts its own vote and its own copy of an entry only after `persisted`. So a crash never undoes anything
+ * that the member has acknowledged.
  */
 export class Engine {
   readonly #state: EngineState;
   #savedHard: HardState;
-  /** Work that was returned by `ready` and not confirmed by `persisted` yet. */
+  /**
+   * The batch that `ready` has returned and `persisted` has not confirmed yet, represented by the applied
+   * index after that batch. Null if no batch is outstanding.
+   */
   #handedOut: { readonly applied: LogIndex } | null = null;
 
   constructor({ id, stored, reader, timing, random, limits }: EngineOptions) {
     const allLimits = { ...DEFAULT_LIMITS, ...limits };
     assert(stored.last.term <= stored.hard.term, "no entry is newer than the stored term");
-    // The stored commit index may lag behind the applied one, so the applied one counts.
+    // The stored commit index may lag behind the applied index. Applied and compacted entries are committed,
+    // so the highest of these indexes is used.
     const commit = Math.max(stored.hard.commit, stored.applied, stored.floor.index) as LogIndex;
     const log = new RaftLog(
       reader,
@@ -150,10 +194,12 @@ export class Engine {
   // --- Events in --------------------------------------------------------------------------------------------------
 
   /**
-   * One tick, or several.
+   * Advances the engine's time by one or more ticks.
    *
-   * @param trueTicks the ticks that really passed since the last call. The election timeout counts `ticks`: after a
-   *   pause, messages that wait in the sockets must be read first. A leader's authority counts all of them.
+   * @param trueTicks the ticks that really passed since the last call. A leader's quorum check counts all of
+   * them, because the leader may have been replaced during a pause of its process.
+   * @param ticks the ticks that the election timeout and the heartbeat interval count. They can be fewer
+   * after a pause, because messages that are waiting in the sockets must be read before a timeout expires.
    */
   tick(trueTicks = 1, ticks = 1): void {
     this.#assertIdle();
@@ -163,14 +209,18 @@ export class Engine {
     else tickElection(this.#state, ticks);
   }
 
-  /** The single entry point for messages. Only here does a member take over a newer term (Raft §5.1). */
+  /**
+   * Handles a message from another member. A member adopts another member's newer term only here and in
+   * `stepSnapshot` (Raft §5.1).
+   */
   step(message: Message): void {
     assert(message.type !== "snapshot", "a snapshot comes with its contents");
     this.#step(message, null);
   }
 
   /**
-   * A complete snapshot has arrived. `content` is written to disk unchanged, or dropped if the snapshot is outdated.
+   * Handles a snapshot that has arrived completely. `content` is passed on unchanged to be written to disk,
+   * or is dropped if this member does not need the snapshot.
    */
   stepSnapshot(message: Extract<Message, { type: "snapshot" }>, content: unknown): void {
     this.#step(message, content);
@@ -181,7 +231,7 @@ export class Engine {
     const state = this.#state;
     if (message.to !== state.id || message.from === state.id) return;
     if (message.type === "pre-vote" || message.type === "vote") {
-      // Ignored, and its term too: thesis §4.2.3.
+      // Under leader stickiness the request is ignored, and its term is not adopted either (thesis §4.2.3).
       if (message.term >= state.term && !message.isTransfer && isLoyal(state)) return;
     }
     if (message.term > state.term) this.#learnTerm(message);
@@ -190,8 +240,9 @@ export class Engine {
   }
 
   /**
-   * Leader only: Raft does not forward proposals, because whoever forwards must know how to retry. Accepts all of
-   * `data` or nothing.
+   * Appends one command entry for each item of `data`, either all of them or none. Only the leader accepts
+   * proposals. The engine does not forward them, because whoever forwards a proposal must know how to retry
+   * it.
    */
   propose(data: readonly Uint8Array[]): ProposeAnswer {
     this.#assertIdle();
@@ -199,7 +250,8 @@ export class Engine {
     if (role.kind !== "leader") return { ok: false, reason: "not-leader", leaderId };
     if (role.transfer !== null) return { ok: false, reason: "transferring", leaderId };
     const bytes = data.reduce((sum, { byteLength }) => sum + byteLength, 0);
-    // An entry that is larger than the limit is accepted if it is alone. Otherwise it could never be written.
+    // A proposal that is larger than the limit is accepted if no other proposal is uncommitted. Otherwise it
+    // could never be written.
     const isFull = role.uncommittedBytes > 0 && role.uncommittedBytes + bytes > limits.uncommittedBytesMax;
     if (isFull) return { ok: false, reason: "overloaded", leaderId };
     const ids = this.#state.appendOwn(data.map((item) => ({ kind: "command", data: item })));
@@ -208,26 +260,29 @@ export class Engine {
     return { ok: true, ids };
   }
 
-  /** Leader only: see `config-change.ts`. */
+  /** Changes the voters and learners of the group. Only the leader can do so (see `config-change.ts`). */
   changeConfig(target: ConfigTarget): ConfigAnswer {
     this.#assertIdle();
     return changeConfig(this.#state, target);
   }
 
-  /** Leader only: see `reads.ts`. */
+  /** Starts a linearizable read. Only the leader can do so (see `reads.ts`). */
   readIndex(id: ReadId): ReadAnswer {
     this.#assertIdle();
     return startRead(this.#state, id);
   }
 
-  /** Reports how the transfer of a snapshot ended. The follower's next answer says whether it was installed. */
+  /**
+   * Reports that the transfer of a snapshot to a follower has finished or failed. The follower's next
+   * response shows whether the snapshot was installed.
+   */
   reportSnapshot(id: MemberId): void {
     this.#assertIdle();
     const { role } = this.#state;
     if (role.kind === "leader") endSnapshot(this.#state, role, id);
   }
 
-  /** The connection to this member broke: messages in flight are lost. */
+  /** Reports that the connection to the member `id` broke, so that messages in flight may be lost. */
   reportUnreachable(id: MemberId): void {
     this.#assertIdle();
     const { role } = this.#state;
@@ -235,13 +290,16 @@ export class Engine {
     else if (id === this.#state.leaderId) endSlack(this.#state);
   }
 
-  /** This member's process has ended, by proof. A wrong report costs an election at most, and only if a quorum has one. */
+  /**
+   * Reports proof that the process of the member `id` has exited. A wrong report costs at most an election,
+   * and only if a quorum of the voters gets a wrong report.
+   */
   reportGone(id: MemberId): void {
     this.#assertIdle();
     if (this.#state.role.kind === "follower" && id === this.#state.leaderId) giveUpLeader(this.#state);
   }
 
-  /** Entries up to `floor` were removed from disk. */
+  /** Reports that the entries up to `floor` were removed from disk. */
   compactedTo(floor: EntryId): void {
     this.#assertIdle();
     this.#state.log.compactedTo(floor);
@@ -253,8 +311,8 @@ export class Engine {
   }
 
   /**
-   * An only voter elects itself at once. With other voters this does nothing: after a start, a member does not know
-   * whether it has just heard a leader.
+   * Lets the only voter of a group elect itself at once. In a group with other voters this does nothing,
+   * because a member that has just started does not know whether it had contact with a leader a moment ago.
    */
   campaign(): void {
     this.#assertIdle();
@@ -264,7 +322,10 @@ export class Engine {
 
   // --- Work out ---------------------------------------------------------------------------------------------------
 
-  /** Null: there is nothing to do. After any other answer, call nothing else before `persisted()`. */
+  /**
+   * Returns the next batch of work, or null if there is nothing to do. After getting a batch, the driver must
+   * call nothing else before `persisted()`.
+   */
   ready(): Ready | null {
     this.#assertIdle();
     const state = this.#state;
@@ -281,7 +342,7 @@ export class Engine {
     return ready;
   }
 
-  /** Everything that `ready` returned last is on disk, and its committed entries are applied. */
+  /** Reports that the last batch from `ready` is on disk, and that its committed entries are applied. */
   persisted(): void {
     assert(this.#handedOut !== null, "only what was handed out comes back");
     const { applied } = this.#handedOut;
@@ -289,13 +350,13 @@ export class Engine {
     const state = this.#state;
     state.log.markStable();
     state.log.markApplied(applied);
-    // Only now may this member count its own vote and its own copy of an entry. Earlier, a crash could undo what it
-    // had acknowledged (etcd #14370).
+    // A member may count its own vote and its own copy of an entry only once they are on disk. If it counted
+    // them earlier, a crash could undo what it had acknowledged (etcd #14370).
     if (state.role.kind === "candidate") recordVote(state, state.id, true);
     else if (state.role.kind === "leader") advanceCommit(state, state.role);
   }
 
-  /** Until a leader's next heartbeat is due. Null: this member does not lead. */
+  /** The ticks until the leader's next heartbeat is due. Null if this member is not the leader. */
   get ticksUntilBeat(): number | null {
     const { role } = this.#state;
     return role.kind === "leader" ? Math.max(1, beatTicks(this.#state, role) - role.heartbeatElapsed) : null;
@@ -305,7 +366,7 @@ export class Engine {
     return this.#state.log.appliedIndex;
   }
 
-  /** Everything up to here was compacted away. */
+  /** The index up to which the log has been compacted away. */
   get floorIndex(): LogIndex {
     return this.#state.log.floor.index;
   }
@@ -338,7 +399,7 @@ export class Engine {
 
   // --- Inside -----------------------------------------------------------------------------------------------------
 
-  /** A leader's work, once per turn. */
+  /** Does the leader's pending work, once per call of `ready`. */
   #lead(): void {
     const state = this.#state;
     const { role } = state;
@@ -369,23 +430,26 @@ export class Engine {
   }
 
   #learnTerm(message: Message): void {
-    // A pre-vote names a term that nobody is in yet, and a granted one repeats it.
+    // A pre-vote request carries a term that no member is in yet, and a granted pre-vote repeats that term.
+    // So neither changes this member's term.
     if (message.type === "pre-vote") return;
     if (message.type === "pre-vote-response" && message.isGranted) return;
-    // The message itself says who leads this term, if it knows.
+    // The leader is left unknown for now. If the message comes from the new term's leader, `#dispatch`
+    // records the leader.
     becomeFollower(this.#state, message.term, null);
   }
 
   /**
-   * A sender with an old term learns the new one. Without an answer, a former leader or a stuck member would stay as
-   * it is.
+   * Answers a message from an older term, so that its sender learns the current term. Without an answer, a
+   * former leader or a stuck candidate would remain in its old term.
    */
   #answerOld(message: Message): void {
     const state = this.#state;
     switch (message.type) {
       case "append":
       case "heartbeat":
-        // Without the message's round, which belongs to another term.
+        // The response does not repeat the message's heartbeat round, because that round belongs to another
+        // term.
         state.send(message.from, { type: "heartbeat-response", round: 0 });
         return;
       case "pre-vote":
@@ -399,7 +463,8 @@ export class Engine {
       case "pre-vote-response":
       case "vote-response":
       case "timeout-now":
-      // The sender leads another term. If it leads this one too, its next heartbeat says so.
+      // A snapshot from an older term is dropped. If its sender also leads the current term, the sender's
+      // next heartbeat will show that.
       case "snapshot":
         return;
       default:
@@ -437,7 +502,8 @@ export class Engine {
         handleSnapshot(state, message, content);
         return;
       case "timeout-now":
-        // Also with an old log: the voters will decide. Not if this member is no voter (any more).
+        // The member campaigns even with an outdated log, because the voters check the log. A member that is
+        // not a voter, or has been removed, does not campaign.
         if (message.from === state.leaderId && state.isPromotable) startVote(state, true);
         return;
       default:
@@ -445,7 +511,7 @@ export class Engine {
     }
   }
 
-  /** `from` leads this term. */
+  /** Accepts `from` as the leader of the current term, and restarts the election timer. */
   #followLeader(from: MemberId): void {
     const state = this.#state;
     assert(state.role.kind !== "leader", "a term has one leader");

@@ -1,20 +1,31 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 
-/** What a leader knows about its followers: whether they are heard, and how close they are. */
+/** Answers the leader's questions about its followers: whether they respond, and how far behind they are. */
 
-/** The follower was heard within the minimum election timeout. A new follower counts as heard at first. */
+/**
+ * Checks whether the follower has responded within the minimum election timeout plus `Timing.slackTicks`. A
+ * new follower is active at first, before it has responded.
+ */
 export function isActive(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   const progress = leader.progress.get(id);
   return progress !== undefined && progress.quietTicks < state.activeTicks;
 }
 
-/** The follower has answered in this term, and within the minimum election timeout. */
+/**
+ * Checks whether the follower is active and has really responded in this term. Unlike `isActive`, the check
+ * is false for a new follower that has not responded yet.
+ */
 export function isHeard(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   return leader.progress.get(id)?.isKnown === true && isActive(state, leader, id);
 }
 
-/** After how many ticks the next heartbeat is due. It is late only at rest: any doubt is settled by heartbeats, and so quickly. */
+/**
+ * Returns the current interval between heartbeats, in ticks. The interval is longer by `Timing.slackTicks`
+ * only while the group is idle: every follower has the whole log and responds, and no read or leadership
+ * transfer is waiting. In all other cases progress depends on heartbeats, so they are sent at the normal
+ * rate.
+ */
 export function beatTicks(state: EngineState, leader: LeaderRole): number {
   const { heartbeatTicks } = state.timing;
   const restTicks = heartbeatTicks + state.slackTicks;
@@ -26,7 +37,10 @@ export function beatTicks(state: EngineState, leader: LeaderRole): number {
   return restTicks;
 }
 
-/** The follower could vote: it is heard, replicates, and lacks no more than what is in flight. */
+/**
+ * Checks whether the follower is ready to become a voter. It must have responded recently, be in the
+ * `replicate` state, and lack no more entries than one append message may carry.
+ */
 export function isCaughtUp(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   const progress = leader.progress.get(id);
   if (progress === undefined || !isHeard(state, leader, id) || progress.state !== "replicate") return false;

@@ -1,27 +1,41 @@
-/** Limits of an engine. Every queue has one: beyond it, requests are refused or the sender pauses. */
+/**
+ * The limits of a Raft engine. Every queue has a limit, beyond which requests are refused or the sender
+ * pauses.
+ */
 export interface EngineLimits {
-  /** Payload of one append message. Larger ones would delay heartbeats. */
+  /** The largest payload of one append message. Larger messages would delay heartbeats. */
   readonly appendBytesMax: number;
-  /** Entries of one append message. */
+  /** The largest number of entries in one append message. */
   readonly appendEntriesMax: number;
-  /** Append messages in flight to one follower. With too few, the round trip limits the throughput. */
+  /**
+   * The largest number of append messages in flight to one follower. With too few, the round trip limits the
+   * throughput.
+   */
   readonly inflightMessagesMax: number;
-  /** Payload in flight to one follower. */
+  /** The largest payload in flight to one follower. */
   readonly inflightBytesMax: number;
-  /** Uncommitted payload of a leader. Beyond it proposals are refused as `overloaded`. */
+  /**
+   * The largest uncommitted payload that a leader accepts. Beyond this limit, proposals are refused as
+   * `overloaded`.
+   */
   readonly uncommittedBytesMax: number;
-  /** Payload that the state machine gets in one transaction. */
+  /** The largest payload that the state machine applies in one transaction. */
   readonly applyBytesMax: number;
-  /** Durable entries that stay in memory, so that followers that keep up cause no reads from disk. */
+  /**
+   * The largest number of durable entries that stay cached in memory, so that followers that keep up cause no
+   * reads from disk.
+   */
   readonly cachedEntriesMax: number;
-  /** Reads that wait for confirmation. Beyond this number they are refused as `overloaded`. */
+  /**
+   * The largest number of reads that may wait for confirmation. Further reads are refused as `overloaded`.
+   */
   readonly readsMax: number;
   /**
-   * Applied entries that a compaction keeps, for followers that are slightly behind. A follower that is further
-   * behind gets a snapshot; compaction does not wait for it.
+   * The number of applied entries that a compaction retains for followers that are slightly behind. A
+   * compaction does not wait for a follower that is further behind, and that follower gets a snapshot.
    */
   readonly trailingEntries: number;
-  /** The log is compacted when it holds this many more applied entries. */
+  /** The log is compacted when it holds this number of applied entries in addition to `trailingEntries`. */
   readonly compactEveryEntries: number;
 }
 

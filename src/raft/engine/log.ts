@@ -3,9 +3,10 @@ import type { LogIndex, Term } from "../../base/ids.ts";
 import type { LogStore } from "../ports.ts";
 import type { Entry, EntryId } from "./message.ts";
 
-/** The part of the disk that the engine reads. It never returns entries that are not durable. */
+/** The part of the log store that the engine reads. The store never returns entries that are not durable. */
 export type LogReader = Pick<LogStore, "read" | "termAt">;
 
+/** The state of the stored log when the engine starts. */
 export interface LogStart {
   readonly floor: EntryId;
   readonly last: EntryId;
@@ -14,17 +15,19 @@ export interface LogStart {
 }
 
 /**
- * The log as the engine sees it: entries on disk, and a tail in memory that takes precedence.
+ * The Raft log as the engine sees it. It consists of the entries on disk, and of a tail in memory that takes
+ * precedence over them.
  *
  * ```
- *   floor      applied    commit    stable     last
- *     |-----------|----------|---------|---------|
- *     compacted   ^ on disk, read through the port
- *                        |--- tail, in memory ---|
+ *     floor      applied    commit    stable     last
+ *       |-----------|----------|---------|---------|
+ *       compacted   ^ on disk, read through the port
+ *                          |--- tail, in memory ---|
  * ```
  *
- * The tail holds every entry that is not durable yet, and some that are. From the start of the tail on, the disk does not
- * count: after a truncation it holds wrong entries until the next transaction.
+ * The *floor* is the last entry that was compacted away, and *stable* is the last entry that is durable. The
+ * tail holds every entry that is not durable yet, and some that are. The disk is never read for indexes from
+ * the start of the tail on, because after a truncation it holds outdated entries until the next transaction.
  *
  * Invariants: floor <= applied <= commit <= last; stable <= last.
  */
@@ -33,7 +36,7 @@ export class RaftLog {
   readonly #reader: LogReader;
   readonly #cachedEntriesMax: number;
   #tail: Entry[] = [];
-  /** Index of the first entry of the tail; `last + 1` while it is empty. */
+  /** The index of the tail's first entry, or `last + 1` while the tail is empty. */
   #tailFirst: LogIndex;
   #last: EntryId;
   #stable: LogIndex;
@@ -57,7 +60,7 @@ export class RaftLog {
     this.#applied = start.applied;
   }
 
-  /** Everything up to here was compacted away, or came as a snapshot. */
+  /** The last entry that was compacted away or replaced by a snapshot. The log starts after this entry. */
   get floor(): EntryId {
     return this.#floor;
   }
@@ -66,7 +69,7 @@ export class RaftLog {
     return this.#last;
   }
 
-  /** Everything up to here is durable on this member. */
+  /** The index up to which the log is durable on this member. */
   get stableIndex(): LogIndex {
     return this.#stable;
   }
@@ -79,7 +82,10 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Null for entries that were compacted away or do not exist. Never 0, which would look like a term. */
+  /**
+   * Returns the term of the entry at `index`, or null if that entry lies below the floor or does not exist
+   * yet. An unknown term is never returned as 0, which would look like a real term.
+   */
   termAt(index: LogIndex): Term | null {
     if (index === this.#last.index) return this.#last.term;
     if (index === this.#floor.index) return this.#floor.term;
@@ -88,13 +94,15 @@ export class RaftLog {
     return this.#reader.termAt(index);
   }
 
+  /** Checks whether the log has an entry with this index and term. The floor counts as an entry. */
   holds(id: EntryId): boolean {
     return this.termAt(id.index) === id.term;
   }
 
   /**
-   * Whether a log that ends with `other` is at least as up to date as this one (Raft §5.4.1): the later term wins,
-   * then the greater length. (Comparing both separately would let an outdated candidate win.)
+   * Checks whether a log that ends with the entry `other` is at least as up to date as this log (Raft
+   * §5.4.1). The later term wins, and with equal terms the longer log wins. Comparing term and length
+   * separately would let an outdated candidate win.
    */
   isUpToDate(other: EntryId): boolean {
     return (
@@ -103,8 +111,9 @@ export class RaftLog {
   }
 
   /**
-   * The last entry at or before `from` with a term of at most `term`. If the other log has `term` at `from`, the two
-   * cannot agree after it. So a leader skips whole terms of a diverged follower in one round trip.
+   * Returns the last entry at or before `from` whose term is at most `term`, or the floor if there is none.
+   * If another member's log has `term` at `from`, the two logs cannot agree after the returned entry. So a
+   * leader can skip whole terms of a diverged follower in one round trip.
    */
   findAgreement(from: LogIndex, term: Term): EntryId {
     let index = Math.min(from, this.#last.index) as LogIndex;
@@ -117,7 +126,10 @@ export class RaftLog {
     return this.#floor;
   }
 
-  /** Entries from `first` on, at least one, within the limits. It may return fewer than the limits allow. */
+  /**
+   * Returns at least one entry from `first` on, and further entries within the limits. The result may have
+   * fewer entries than the limits allow.
+   */
   slice(first: LogIndex, countMax: number, bytesMax: number): readonly Entry[] {
     assert(first > this.#floor.index && first <= this.#last.index, "only entries that exist are read");
     if (first < this.#tailFirst) {
@@ -137,21 +149,21 @@ export class RaftLog {
     return entries;
   }
 
-  /** Entries that are not durable yet. */
+  /** Returns the entries that are not durable yet. */
   unstable(): readonly Entry[] {
     return this.#stable >= this.#last.index ? [] : this.#tail.slice(next(this.#stable) - this.#tailFirst);
   }
 
-  /** Committed entries that the state machine has not received yet. */
+  /** Returns the next committed entries that the state machine has not received yet. */
   unapplied(bytesMax: number): readonly Entry[] {
     if (this.#applied >= this.#commit) return [];
     return this.slice(next(this.#applied), this.#commit - this.#applied, bytesMax);
   }
 
   /**
-   * Appends `entries`, and removes existing ones from `entries[0].index` on.
+   * Appends `entries`, after removing any existing entries from `entries[0].index` on.
    *
-   * `entries[0]` must be the next entry, or one that conflicts.
+   * `entries[0]` must directly follow the last entry of the log, or conflict with an existing entry.
    */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
@@ -172,7 +184,7 @@ export class RaftLog {
     this.#last = { index: last.index, term: last.term };
   }
 
-  /** @returns true if the commit index grew. It never goes back. */
+  /** Advances the commit index, which never decreases. @returns true if the commit index grew. */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false;
     assert(
@@ -183,10 +195,10 @@ export class RaftLog {
     return true;
   }
 
-  /** All entries in the log are on disk now. */
+  /** Records that all entries of the log are on disk. */
   markStable(): void {
     this.#stable = this.#last.index;
-    // Trimmed to half, so that copying costs O(1) per entry on average.
+    // The tail is trimmed to half of its limit, so that copying it costs O(1) per entry on average.
     if (this.#tail.length > this.#cachedEntriesMax) {
       const excess = this.#tail.length - Math.floor(this.#cachedEntriesMax / 2);
       this.#tail = this.#tail.slice(excess);
@@ -199,7 +211,7 @@ export class RaftLog {
     this.#applied = index;
   }
 
-  /** Entries up to `floor` were removed from disk. */
+  /** Records that the entries up to `floor` were removed from disk. */
   compactedTo(floor: EntryId): void {
     assert(floor.index >= this.#floor.index, "the floor never sinks");
     assert(floor.index <= this.#applied, "only what is applied is compacted away");
@@ -211,7 +223,10 @@ export class RaftLog {
     this.#tailFirst = next(floor.index);
   }
 
-  /** Replaces the whole log with a snapshot, which is committed and applied, and after which there are no entries. */
+  /**
+   * Replaces the whole log with a snapshot that ends at the given entry. Afterwards the log has no entries,
+   * and the snapshot's index is both committed and applied.
+   */
   restore({ index, term }: EntryId): void {
     assert(index > this.#commit, "a snapshot never takes back what is committed");
     this.#floor = { index, term };
@@ -228,12 +243,12 @@ export class RaftLog {
   }
 }
 
-/** The index after this one. */
+/** Returns the index after `index`. */
 export function next(index: LogIndex): LogIndex {
   return (index + 1) as LogIndex;
 }
 
-/** The index before this one; 0 is the place before the first entry. */
+/** Returns the index before `index`. The index 0 stands for the position before the first entry. */
 export function previous(index: LogIndex): LogIndex {
   return (index - 1) as LogIndex;
 }

@@ -4,24 +4,34 @@ import { parseJson } from "../../base/nesting.ts";
 import type { ClusterConfig, Entry, PlacedConfig } from "./message.ts";
 import { votersOf } from "./quorum.ts";
 
-/** No voters: the configuration of a member that has received none yet. It can only listen. */
+/**
+ * The configuration of a member that has not received one yet. It has no voters, so the member cannot
+ * campaign, and waits for a leader.
+ */
 export const EMPTY_CONFIG: ClusterConfig = { voters: [], outgoing: [], learners: [], learnersNext: [] };
 
 /**
- * Which configuration is in effect.
+ * Tracks which configuration is in effect.
  *
- * A configuration is in effect as soon as its entry is *appended*, committed or not, until that entry is truncated.
- * So the latest committed one and all later ones are kept. A follower whose commit index is far behind may have
- * several, and each truncation goes back to the one before.
+ * A configuration takes effect as soon as its entry is *appended*, committed or not, and is withdrawn if that
+ * entry is truncated. So this class retains the latest committed configuration and all later ones. A follower
+ * whose commit index is far behind may have several, and each truncation returns to the last configuration
+ * that remains.
  *
- * (If configurations took effect when they are *applied*, a group could be left without an electable member: etcd
- * #10563, #12359.)
+ * If configurations took effect when they are *applied*, a group could be left without an electable member
+ * (etcd #10563, #12359).
  */
 export class Membership {
-  /** Ascending. The first one is the latest committed configuration. */
+  /**
+   * The configurations in ascending order of their log index. The first one is the latest committed
+   * configuration.
+   */
   #placed: PlacedConfig[];
 
-  /** @param above the configurations in the log above its floor, ascending. */
+  /**
+   * @param floor the configuration at the floor of the log, which is the last entry that was compacted away.
+   * @param above the configurations in the log above its floor, in ascending order.
+   */
   constructor(floor: PlacedConfig, above: readonly PlacedConfig[] = []) {
     this.#placed = [floor, ...above];
   }
@@ -35,15 +45,18 @@ export class Membership {
   }
 
   /**
-   * Whether the member votes in the latest configuration, or in an earlier one that may still be in effect after a
-   * truncation. A member whose removal is not committed must campaign if needed: perhaps only its log is up to date
-   * enough to be elected (thesis §4.2.2, figure 4.6).
+   * Checks whether the member votes in the latest configuration, or in an earlier one that a truncation could
+   * bring back into effect. A member whose removal is not committed must still campaign, because it may be
+   * the only member whose log is up to date enough to be elected (thesis §4.2.2, figure 4.6).
    */
   countsAsVoter(id: MemberId): boolean {
     return this.#placed.some(({ config }) => votersOf(config).includes(id));
   }
 
-  /** Like `RaftLog.append`: drops configurations whose entries are replaced, and adds new ones. */
+  /**
+   * Mirrors `RaftLog.append`. Drops the configurations whose entries are replaced, and adds the
+   * configurations among `entries`.
+   */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -55,23 +68,30 @@ export class Membership {
     }
   }
 
-  /** A snapshot replaces the log and all configurations. */
+  /** Replaces all configurations with a snapshot's configuration, because the snapshot replaces the log. */
   restore(placed: PlacedConfig): void {
     this.#placed = [placed];
   }
 
+  /** Drops the configurations that a newer committed configuration has superseded. */
   commitTo(index: LogIndex): void {
     const newest = this.#placed.findLastIndex((placed) => placed.index <= index);
     if (newest > 0) this.#placed.splice(0, newest);
   }
 }
 
-/** The configuration as the data of a log entry: JSON in UTF-8. `decodeConfig` reads it. */
+/**
+ * Encodes a configuration as the data of a log entry, which is JSON in UTF-8. `decodeConfig` reads that data.
+ */
 export function encodeConfig(config: ClusterConfig): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(config));
 }
 
-/** @throws {AssertionError} if `encodeConfig` has not made these bytes: then the log is damaged. */
+/**
+ * Decodes the data of a configuration entry.
+ * @throws {AssertionError} if the JSON is not a configuration as `encodeConfig` writes it, which means that
+ * the log is damaged.
+ */
 export function decodeConfig(data: Uint8Array): ClusterConfig {
   const value = parseJson(new TextDecoder().decode(data));
   assert(typeof value === "object" && value !== null, "a configuration entry holds a configuration");

@@ -1,12 +1,21 @@
+/** The data types of Raft: log entries, configurations, and the messages between members. */
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
 
-/** Identifies an entry: two logs that have it are equal up to it (Raft §5.3, log matching). */
+/**
+ * The identity of a log entry. Two logs that both have an entry with this term and index are equal up to that
+ * entry (Raft §5.3, log matching).
+ */
 export interface EntryId {
   readonly term: Term;
   readonly index: LogIndex;
 }
 
-/** `noop`: a new leader's first entry. `command`: for the state machine. `config`: data is a `ClusterConfig` as JSON. */
+/**
+ * The kinds of log entries:
+ * - `noop` is a new leader's first entry.
+ * - `command` is an entry for the state machine.
+ * - `config` is an entry whose data is a `ClusterConfig` as JSON.
+ */
 export type EntryKind = "noop" | "command" | "config";
 
 export interface Entry extends EntryId {
@@ -14,37 +23,48 @@ export interface Entry extends EntryId {
   readonly data: Uint8Array;
 }
 
-/** Must be on disk before any message that depends on it is sent. */
+/** Raft's persistent state. It must be on disk before any message that depends on it is sent. */
 export interface HardState {
   readonly term: Term;
   readonly vote: MemberId | null;
-  /** May lag behind, so it never counts alone. */
+  /** The commit index. The stored value may lag behind the real commit index, so it is only a lower bound. */
   readonly commit: LogIndex;
 }
 
 /**
- * Who votes. In effect as soon as its entry is *appended*, and withdrawn if the entry is truncated.
+ * The voters and learners of the Raft group. A configuration takes effect as soon as its entry is *appended*,
+ * and is withdrawn if the entry is truncated.
  *
- * It is joint (Raft §6) while `outgoing` is not empty: then a quorum of both sets is needed. Changes of one voter use
- * `outgoing: []`. Learners receive the log and vote when asked, but never campaign.
+ * A configuration is joint (Raft §6) while `outgoing`, the old set of voters, is not empty. Every decision
+ * then needs a quorum of both `voters` and `outgoing`. A change of only one voter uses `outgoing: []`.
+ * Learners receive the log and vote when asked, but never campaign.
  */
 export interface ClusterConfig {
   readonly voters: readonly MemberId[];
   readonly outgoing: readonly MemberId[];
   readonly learners: readonly MemberId[];
-  /** Voters of `outgoing` that become learners when the joint configuration is left. Until then their votes count. */
+  /**
+   * The voters in `outgoing` that become learners when the group leaves the joint configuration. Until then
+   * their votes are counted.
+   */
   readonly learnersNext: readonly MemberId[];
 }
 
-/** A configuration and its entry. If that was compacted away: the floor of the log. */
+/**
+ * A configuration with the index of its log entry. If that entry was compacted away, the index is at or below
+ * the floor of the log.
+ */
 export interface PlacedConfig {
   readonly index: LogIndex;
   readonly config: ClusterConfig;
 }
 
-/** A snapshot contains everything up to and including this entry. */
+/**
+ * The description of a snapshot. The snapshot contains everything up to and including the entry with this
+ * term and index.
+ */
 export interface SnapshotMeta extends EntryId {
-  /** The configuration as of that entry. */
+  /** The configuration that was in effect at the snapshot's last entry. */
   readonly config: PlacedConfig;
 }
 
@@ -54,7 +74,7 @@ interface Envelope {
   readonly term: Term;
 }
 
-/** Messages between engines. The transport adds the cluster id and proves `from`. */
+/** A message between two engines. The transport adds the cluster id, and authenticates the sender `from`. */
 export type Message = Envelope &
   (
     | { readonly type: "pre-vote" | "vote"; readonly last: EntryId; readonly isTransfer: boolean }
@@ -67,17 +87,24 @@ export type Message = Envelope &
       }
     | {
         readonly type: "append-response";
-        /** The last matching index. In a rejection: the rejected `previous.index`. */
+        /**
+         * The last index at which the follower's log matches the leader's. In a rejection, this is the
+         * `previous.index` of the rejected append.
+         */
         readonly index: LogIndex;
-        /** Null: accepted. Otherwise where the follower suggests to search for the last common entry. */
+        /**
+         * Null if the append was accepted. Otherwise the entry from which the follower suggests searching
+         * backwards for the last common entry.
+         */
         readonly rejection: EntryId | null;
       }
     | { readonly type: "heartbeat"; readonly commit: LogIndex; readonly round: number }
     | { readonly type: "heartbeat-response"; readonly round: number }
     | { readonly type: "timeout-now" }
     /**
-     * Not sent over the wire. The contents travel on another connection, and their receiver gives this message to its
-     * own engine when everything has arrived and is verified.
+     * The `snapshot` message is never sent over the network. A snapshot's contents travel on another
+     * connection, and the receiver passes this message to its own engine once all of them have arrived and
+     * are verified.
      */
     | { readonly type: "snapshot"; readonly meta: SnapshotMeta }
   );

@@ -4,12 +4,15 @@ import { next } from "./log.ts";
 import type { Entry } from "./message.ts";
 
 /**
- * What a leader knows of one follower.
+ * The leader's record of how far it has replicated its log to one follower. The follower is in one of three
+ * states:
  *
- * - `probe`: the leader does not know where the logs agree. It sends one append at a time, until an answer arrives.
- * - `replicate`: it knows, and sends appends without waiting for answers, within a window.
- * - `snapshot`: the follower needs compacted entries. It gets a snapshot over another connection, and no appends
- *   until that has arrived or failed.
+ * - `probe`: The leader does not know where the two logs agree. It sends one append at a time, and waits for
+ *   the response.
+ * - `replicate`: The leader knows where the logs agree. It sends appends without waiting for responses,
+ *   within a window.
+ * - `snapshot`: The follower needs entries that were compacted away. It gets a snapshot over another
+ *   connection, and no appends until that transfer has finished or failed.
  *
  * Invariant: 0 <= matchIndex < nextIndex.
  */
@@ -17,17 +20,25 @@ export class Progress {
   matchIndex = 0 as LogIndex;
   nextIndex: LogIndex;
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** Ticks since the follower was last heard. A new follower counts as heard at first. */
+  /**
+   * The ticks since the follower last responded. The count starts at 0, so a new follower is active at first.
+   */
   quietTicks = 0;
-  /** The follower has answered in this term. */
+  /** True once the follower has responded in this term. */
   isKnown = false;
   /** The latest heartbeat round of this term that the follower has answered. */
   answeredRound = 0;
-  /** The highest commit index that an append has told this follower. Heartbeats repeat it if a message was lost. */
+  /**
+   * The highest commit index that the leader has sent to this follower in an append. Heartbeats repeat the
+   * commit index in case that append was lost.
+   */
   toldCommit = 0 as LogIndex;
-  /** The next append is sent even if it is empty, as a probe. */
+  /**
+   * True if the next append must be sent even if it has no entries, to find out where the follower's log
+   * ends.
+   */
   mustAsk = false;
-  /** In `probe`: an append is in flight. */
+  /** True while the one append of the `probe` state is in flight. */
   #isProbing = false;
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
@@ -36,7 +47,7 @@ export class Progress {
     this.nextIndex = nextIndex;
   }
 
-  /** Whether appends with entries must wait. */
+  /** Checks whether appends with entries must wait. */
   isPaused(limits: EngineLimits): boolean {
     switch (this.state) {
       case "probe":
@@ -51,7 +62,7 @@ export class Progress {
     }
   }
 
-  /** An append with these entries was sent. */
+  /** Records that an append with these entries was sent. */
   sent(entries: readonly Entry[]): void {
     this.mustAsk = false;
     if (this.state === "probe") this.#isProbing = true;
@@ -64,10 +75,11 @@ export class Progress {
   }
 
   /**
-   * The follower has everything up to `index`.
+   * Records that the follower has the leader's log up to `index`.
    *
-   * @param floor of the leader's log: a follower below it still needs its snapshot.
-   * @returns true if that is new.
+   * @param floor the index up to which the leader's log is compacted. A follower below that index still needs
+   * its snapshot.
+   * @returns true if `matchIndex` grew.
    */
   accepted(index: LogIndex, floor: LogIndex): boolean {
     if (index < this.matchIndex) return false;
@@ -75,21 +87,24 @@ export class Progress {
     this.matchIndex = index;
     this.nextIndex = Math.max(this.nextIndex, next(index)) as LogIndex;
     if (this.state === "replicate") this.#release(index);
-    // Also without new entries: otherwise a follower that has everything would be probed for ever (etcd PR 10308).
+    // The follower leaves `probe` even if `matchIndex` did not grow. Otherwise a follower that has every
+    // entry would be probed for ever (etcd PR 10308).
     else if (this.state === "probe" || index >= floor) this.#enter("replicate", next(index));
     return isNews;
   }
 
   /**
-   * The follower lacks the entry `rejected`; the logs may agree at `agreement`.
+   * Records that the follower rejected an append because it lacks the entry at the index `rejected`. The two
+   * logs may agree at `agreement`.
    *
-   * @returns false for an old answer, which is ignored: messages can be reordered.
+   * @returns false if the response is stale and was ignored. Messages can be reordered.
    */
   rejected(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === "replicate") {
       if (rejected <= this.matchIndex) return false;
       this.#enter("probe", next(this.matchIndex));
-      // The commit index of refused appends did not count.
+      // The follower has ignored the commit index in the appends that it rejected, so the commit index must
+      // be sent again.
       this.toldCommit = 0 as LogIndex;
       return true;
     }
@@ -99,7 +114,10 @@ export class Progress {
     return true;
   }
 
-  /** A heartbeat was answered. Messages in flight may have been lost, so one more append may be sent. */
+  /**
+   * Allows one more append after the follower has answered a heartbeat, because the appends in flight may
+   * have been lost.
+   */
   resume(): void {
     this.#isProbing = false;
     this.mustAsk = true;
@@ -115,8 +133,8 @@ export class Progress {
   }
 
   /**
-   * The snapshot has arrived or failed; the next probe finds out which. That waits until the follower is heard, so
-   * that failures do not repeat in a loop.
+   * Records that the snapshot transfer has finished or failed. The next probe finds out which. That probe
+   * waits until the follower responds, so that a failing transfer is not repeated in a tight loop.
    */
   endSnapshot(nextIndex: LogIndex): void {
     if (this.state !== "snapshot") return;
@@ -124,7 +142,7 @@ export class Progress {
     this.#isProbing = true;
   }
 
-  /** The connection broke: messages in flight are lost. */
+  /** Records that the connection to the follower broke, so that the appends in flight may be lost. */
   unreachable(): void {
     if (this.state === "replicate") this.#enter("probe", next(this.matchIndex));
   }
@@ -133,7 +151,8 @@ export class Progress {
     this.state = state;
     this.nextIndex = nextIndex;
     this.#isProbing = false;
-    // Reset together: a byte counter that does not match its window would pause the follower for ever.
+    // The window and its byte count must be reset together. A count that does not match the window would
+    // pause the follower for ever.
     this.#inflight = [];
     this.#inflightBytes = 0;
   }

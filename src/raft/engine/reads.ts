@@ -4,11 +4,12 @@ import type { ReadId } from "./read-state.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 
 /**
- * Linearizable reads without a write (ReadIndex, thesis §6.4): a leader that still led after the read began, and that
- * knows what is committed, may answer from its state machine.
+ * Linearizable reads without a log entry (ReadIndex, thesis §6.4). A leader may answer a read from its state
+ * machine if it was still the leader after the read arrived, and if it knows which entries are committed.
  *
- * Each read waits for a heartbeat round that *begins* after it. Rounds are numbered within a term, so an older answer
- * cannot confirm a read (etcd #20418: a repeated read used the old number and returned old data).
+ * Each read therefore waits until a quorum has answered a heartbeat round that *starts* after the read
+ * arrived. Rounds are numbered within a term, so a response to an older round cannot confirm a read. (In etcd
+ * #20418, a repeated read used the old number and returned stale data.)
  */
 
 export type ReadAnswer =
@@ -19,7 +20,7 @@ export type ReadAnswer =
       readonly leaderId: MemberId | null;
     };
 
-/** Leader only. The result is part of a later `Ready`. */
+/** Queues a linearizable read. Only the leader accepts reads. The result is part of a later `Ready`. */
 export function startRead(state: EngineState, id: ReadId): ReadAnswer {
   const { role, leaderId, limits } = state;
   if (role.kind !== "leader") return { ok: false, reason: "not-leader", leaderId };
@@ -29,12 +30,12 @@ export function startRead(state: EngineState, id: ReadId): ReadAnswer {
 }
 
 /**
- * Whether a round must start now for waiting reads, which it marks. There is one round at a time: reads that arrive
- * meanwhile share the next one.
+ * Assigns the waiting reads to the next heartbeat round, and returns true if the caller must start that round
+ * now. Reads use one round at a time, so the reads that arrive during a round share the next one.
  */
 export function takesRound(state: EngineState, leader: LeaderRole): boolean {
   const { reads } = leader;
-  // A leader does not know what is committed before an entry of its own term is (Raft §8).
+  // A leader does not know which entries are committed until an entry of its own term is committed (Raft §8).
   if (reads.length === 0 || state.log.commitIndex < leader.termStart) return false;
   if (reads[0]?.confirmedBy !== null) return false;
   for (const read of reads) {
@@ -43,7 +44,7 @@ export function takesRound(state: EngineState, leader: LeaderRole): boolean {
   return true;
 }
 
-/** A follower has answered a round. */
+/** Completes the waiting reads whose heartbeat round a quorum has answered. */
 export function confirmReads(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
   for (;;) {
@@ -59,7 +60,7 @@ export function confirmReads(state: EngineState, leader: LeaderRole): void {
   }
 }
 
-/** The leadership is lost: all waiting reads fail. */
+/** Fails all waiting reads, because this member has lost the leadership. */
 export function failReads(state: EngineState, leader: LeaderRole): void {
   for (const { id } of leader.reads) state.readStates.push({ id, index: null });
   leader.reads.length = 0;

@@ -10,7 +10,14 @@ import { becomeFollower } from "./roles.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 import { continueTransfer, tickTransfer } from "./transfer.ts";
 
-/** Replication of the log: the leader's side first, then the follower's (Raft §5.3, §5.4.2). */
+/**
+ * Replicates the log (Raft §5.3, §5.4.2). This file has the leader's side first, and then the follower's
+ * side.
+ *
+ * A follower accepts an append only if its log has the entry that precedes the new ones. So two logs that
+ * share an entry are equal up to that entry. An entry is committed once a quorum has it on disk, together
+ * with an entry of the leader's own term. A committed entry is never overwritten.
+ */
 
 type Append = Extract<Message, { type: "append" }>;
 type AppendResponse = Extract<Message, { type: "append-response" }>;
@@ -20,10 +27,11 @@ type HeartbeatResponse = Extract<Message, { type: "heartbeat-response" }>;
 // --- The leader -------------------------------------------------------------------------------------------------
 
 /**
- * Time passes for a leader: it steps down if it hears no quorum, and sends heartbeats when they are due.
+ * Advances the leader's timers. The leader steps down if no quorum has responded recently, and otherwise
+ * sends heartbeats when they are due.
  *
- * @param trueTicks the ticks that really passed: after a long pause there may be another leader, so this one must not
- *   continue.
+ * @param trueTicks the ticks that really passed. After a long pause of its process there may be another
+ * leader, so this leader must not continue.
  */
 export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number, ticks: number): void {
   for (const progress of leader.progress.values()) progress.quietTicks += trueTicks;
@@ -36,17 +44,21 @@ export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: nu
   if (leader.heartbeatElapsed >= beatTicks(state, leader)) beat(state, leader);
 }
 
-/** A leader that hears no quorum must step down (CheckQuorum, thesis §6.2). */
+/**
+ * Checks whether a quorum has responded within `Timing.quorumTicks`. Otherwise the leader must step down
+ * (CheckQuorum, thesis §6.2).
+ */
 function hearsQuorum(state: EngineState, leader: LeaderRole): boolean {
   const { quorumTicks = state.activeTicks } = state.timing;
   const isHeard = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
   return hasQuorum(state.membership.latest.config, (id) => id === state.id || isHeard(id));
 }
 
-/** Sends a round of heartbeats for waiting reads. */
+/** Sends a round of heartbeats if waiting reads need one, and completes the reads that are confirmed. */
 export function beatForReads(state: EngineState, leader: LeaderRole): void {
   if (takesRound(state, leader)) beat(state, leader);
-  // Also without an answer: a group of one confirms itself, and the group may shrink while a read waits.
+  // Reads are checked even if no response has arrived, because the only voter of a group confirms its own
+  // reads, and the group may shrink while a read waits.
   confirmReads(state, leader);
 }
 
@@ -54,26 +66,34 @@ function beat(state: EngineState, leader: LeaderRole): void {
   leader.heartbeatElapsed = 0;
   leader.round += 1;
   for (const [id, progress] of leader.progress) {
-    // At most what the follower is known to have. Otherwise it could not tell whether its entry is the committed one.
+    // A heartbeat's commit index is capped at the index that the follower is known to have. Above that index,
+    // the follower could not know whether its entry is the committed one.
     const commit = Math.min(state.log.commitIndex, progress.matchIndex) as LogIndex;
     state.sendAtOnce(id, { type: "heartbeat", commit, round: leader.round });
   }
 }
 
-/** Sends each follower the next entries. Called once per `ready`, so that many proposals travel in one message. */
+/**
+ * Sends each follower its next entries. This runs once per call of `Engine.ready`, so that many proposals
+ * travel in one message.
+ */
 export function replicate(state: EngineState, leader: LeaderRole): void {
   for (const [id, progress] of leader.progress) {
     while (sendAppend(state, id, progress)) {
-      // Until there is nothing more to send, or the window is full.
+      // The loop runs until there is nothing more to send, or the follower's window is full.
     }
   }
 }
 
-/** @returns true if more can be sent at once. */
+/**
+ * Sends the follower one append if one is due, or requests a snapshot if the entries were compacted away.
+ * @returns true if the append had entries, so that more may be sent at once.
+ */
 function sendAppend(state: EngineState, id: MemberId, progress: Progress): boolean {
   const { log, limits } = state;
   const isPaused = progress.isPaused(limits);
-  // A full window of lost messages would wait for ever. So an answered heartbeat allows an empty append.
+  // If all messages of a full window were lost, the leader would wait for ever. So an answered heartbeat
+  // allows one empty append even though the window is full.
   if (progress.state === "snapshot" || (isPaused && !(progress.mustAsk && progress.state === "replicate"))) {
     return false;
   }
@@ -102,28 +122,32 @@ function sendAppend(state: EngineState, id: MemberId, progress: Progress): boole
 }
 
 /**
- * The last entry that this follower may get. A learner gets only committed entries. With a longer log than all voters
- * it could only refuse its vote to them, and the leader that sent the entries may be gone for good.
+ * Returns the last index that this follower may receive. A learner gets only committed entries. A learner
+ * with a longer log than all voters would refuse its vote to every one of them, and the leader that sent the
+ * extra entries may be gone for good.
  */
 function sendableTo({ log, membership }: EngineState, id: MemberId): LogIndex {
   return votersOf(membership.latest.config).includes(id) ? log.last.index : log.commitIndex;
 }
 
-/** Not for a silent follower: the transfer would fail again and again. */
+/**
+ * Requests a snapshot for the follower, unless the follower is unresponsive. A transfer to an unresponsive
+ * follower would fail again and again.
+ */
 function wantSnapshot(state: EngineState, id: MemberId, progress: Progress): void {
   if (progress.quietTicks >= state.timing.electionTicksMin) return;
   progress.needSnapshot();
   state.snapshotsWanted.push(id);
 }
 
-/** The transfer of the snapshot has ended, successfully or not. A probe finds out which. */
+/** Handles the end of a snapshot transfer, whether it succeeded or failed. The next probe finds out which. */
 export function endSnapshot(state: EngineState, leader: LeaderRole, id: MemberId): void {
   leader.progress.get(id)?.endSnapshot(next(state.log.floor.index));
 }
 
 /**
- * A follower reports its last matching entry, or where its log differs. Then the leader compares earlier entries
- * (Raft §5.3).
+ * Handles a follower's response to an append. The follower reports either its last matching entry, or where
+ * its log differs. After a rejection the leader retries with earlier entries (Raft §5.3).
  */
 export function handleAppendResponse(state: EngineState, leader: LeaderRole, message: AppendResponse): void {
   const progress = leader.progress.get(message.from);
@@ -142,7 +166,10 @@ export function handleAppendResponse(state: EngineState, leader: LeaderRole, mes
   continueTransfer(state, leader, message.from);
 }
 
-/** A follower has answered a heartbeat: the leader continues to send if it lacks entries or its log is unknown. */
+/**
+ * Handles a follower's response to a heartbeat. The leader resumes sending appends if the follower lacks
+ * entries, or if the leader does not know yet where the two logs agree.
+ */
 export function handleHeartbeatResponse(
   state: EngineState,
   leader: LeaderRole,
@@ -157,10 +184,11 @@ export function handleHeartbeatResponse(
 }
 
 /**
- * An entry is committed once a quorum has it *and* it is of the leader's own term. Older entries are committed with
- * it. Counting copies of older entries alone would commit entries that a later leader may overwrite (Raft figure 8).
+ * Advances the leader's commit index. An entry is committed once a quorum has it *and* it is of the leader's
+ * own term, and all older entries are committed with it. Counting the copies of an older term's entry would
+ * commit an entry that a later leader may overwrite (Raft figure 8).
  *
- * The leader counts its own copy only once it is on disk.
+ * The leader counts its own copy only once that copy is on disk.
  */
 export function advanceCommit(state: EngineState, leader: LeaderRole): void {
   const index = quorumIndex(state.membership.latest.config, (id) =>
@@ -176,13 +204,13 @@ export function advanceCommit(state: EngineState, leader: LeaderRole): void {
 
 // --- The follower -----------------------------------------------------------------------------------------------
 
-/** The caller has checked that the sender leads this term. */
+/** Handles an append on a follower. The caller has checked that the sender is the leader of this term. */
 export function handleAppend(state: EngineState, message: Append): void {
   const { log } = state;
   const respond = (index: LogIndex): void =>
     state.send(message.from, { type: "append-response", index, rejection: null });
-  // An old message, or one from below the floor. This is no conflict: committed entries agree with every leader's
-  // log.
+  // The message is stale, or starts below the floor of this log. That is not a conflict, because committed
+  // entries agree with every leader's log.
   if (message.previous.index < log.commitIndex) {
     respond(log.commitIndex);
     return;
@@ -195,20 +223,25 @@ export function handleAppend(state: EngineState, message: Append): void {
   const news = firstNews(state, message.entries);
   if (news < message.entries.length) state.append(message.entries.slice(news));
   const lastIndex = (message.previous.index + message.entries.length) as LogIndex;
-  // Not up to this log's last entry: entries after those of the message may be from another leader.
+  // The commit index advances only to the message's last entry, not to this log's last entry, because later
+  // entries of this log may come from another leader.
   state.commitTo(Math.min(message.commit, lastIndex) as LogIndex);
   respond(lastIndex);
 }
 
-/** The leader is alive, and says how far this member may apply: never further than what it is known to have. */
+/**
+ * Handles a heartbeat on a follower. The heartbeat's commit index can be used as it is, because the leader
+ * caps it at the index that this follower is known to have.
+ */
 export function handleHeartbeat(state: EngineState, message: Heartbeat): void {
   state.commitTo(message.commit);
   state.send(message.from, { type: "heartbeat-response", round: message.round });
 }
 
 /**
- * The index from which `entries` are new. The log may be truncated only from the first entry that *conflicts*: an
- * old, shorter message must not remove entries that were acknowledged since.
+ * Returns the offset in `entries` of the first entry that the log does not have, or the length of `entries`
+ * if the log has them all. The log may be truncated only from the first entry that *conflicts*, because a
+ * stale, shorter message must not remove entries that were acknowledged since.
  */
 function firstNews(state: EngineState, entries: readonly Entry[]): number {
   const at = entries.findIndex((entry) => !state.log.holds(entry));

@@ -3,15 +3,20 @@ import type { StagedSnapshot } from "../ports.ts";
 import type { Message } from "./message.ts";
 import type { EngineState } from "./state.ts";
 
-/** The follower's side of a snapshot. The leader's side is a state of `Progress`. */
+/**
+ * This file is the follower's side of a snapshot transfer. The leader's side is the `snapshot` state of
+ * `Progress`.
+ */
 
 type SnapshotMessage = Extract<Message, { type: "snapshot" }>;
 
 /**
- * The caller has checked that the sender leads this term, and that the snapshot is complete and verified.
+ * Handles a snapshot on a follower. The caller has checked that the sender is the leader of this term, and
+ * that the snapshot is complete and verified.
  *
- * It is installed only if it is newer: committed entries are never replaced. If the log has the snapshot's last
- * entry, it has everything before it too (log matching), and the log stays.
+ * The snapshot is installed only if it reaches beyond the commit index, because committed entries are never
+ * replaced. If the log already has the snapshot's last entry, it also has all earlier entries (log matching),
+ * so the log is retained and only the commit index advances.
  */
 export function handleSnapshot(state: EngineState, message: SnapshotMessage, content: unknown): void {
   const { meta } = message;

@@ -18,10 +18,11 @@ import type { EngineState } from "./state.ts";
 
 const NO_DATA = new Uint8Array(0);
 
-/** @param leaderId null while the leader of `term` is not known. */
+/** Makes this member a follower in `term`. @param leaderId null while the leader of `term` is not known. */
 export function becomeFollower(state: EngineState, term: Term, leaderId: MemberId | null): void {
   assert(term >= state.term, "terms never go back");
-  // A former leader heard itself until now, so it is free to vote for others.
+  // A leader that steps down has had no contact with another leader, so leader stickiness must not keep it
+  // from voting.
   if (state.role.kind === "leader") {
     state.quietTicks = state.timing.electionTicksMin;
     failReads(state, state.role);
@@ -36,16 +37,22 @@ export function becomeFollower(state: EngineState, term: Term, leaderId: MemberI
   state.resetPatience();
 }
 
-/** Writes nothing, and above all keeps the term: a member that cannot win must not disturb the others. */
+/**
+ * Makes this member a pre-candidate. This writes nothing to disk and, above all, does not raise the term,
+ * because a member that cannot win must not disturb the others.
+ */
 export function becomePreCandidate(state: EngineState): void {
   assert(state.role.kind !== "leader", "a leader does not campaign");
-  // Its own pre-vote. It promises nothing, so it need not be on disk.
+  // The member's own pre-vote is counted at once. A pre-vote is not binding, so it need not be on disk.
   state.role = { kind: "pre-candidate", votes: new Map([[state.id, true]]) };
   state.leaderId = null;
   state.resetPatience();
 }
 
-/** Its own vote counts only once it is on disk (`Engine.persisted`). */
+/**
+ * Makes this member a candidate in the next term. The member's vote for itself is counted only once the vote
+ * is on disk (`Engine.persisted`).
+ */
 export function becomeCandidate(state: EngineState): void {
   assert(state.role.kind !== "leader", "a leader does not campaign");
   state.term = (state.term + 1) as Term;
@@ -56,8 +63,8 @@ export function becomeCandidate(state: EngineState): void {
 }
 
 /**
- * Starts with an empty entry of its own term. Only when that is committed is everything before it known to be
- * committed (Raft §5.4.2, §8).
+ * Makes this member the leader, and appends an empty entry of its own term. Only when that entry is committed
+ * does the leader know that all earlier entries are committed (Raft §5.4.2, §8).
  */
 export function becomeLeader(state: EngineState): void {
   assert(state.role.kind === "candidate", "only a candidate becomes leader");
@@ -78,7 +85,10 @@ export function becomeLeader(state: EngineState): void {
   state.appendOwn([{ kind: "noop", data: NO_DATA }]);
 }
 
-/** Adapts to the latest configuration, and keeps what is known of remaining members. */
+/**
+ * Gives the leader one `Progress` for each other member of the latest configuration. Members that remain in
+ * the configuration retain their existing progress.
+ */
 export function syncProgress(state: EngineState): void {
   if (state.role.kind !== "leader") return;
   const { progress } = state.role;

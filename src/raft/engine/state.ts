@@ -10,39 +10,59 @@ import type { Progress } from "./progress.ts";
 import { votersOf } from "./quorum.ts";
 import type { PendingRead, ReadState } from "./read-state.ts";
 
-/** In ticks of the engine's driver. All members of a group use the same values. */
+/**
+ * Raft's intervals and timeouts, in ticks of the engine's driver. All members of a group use the same values.
+ */
 export interface Timing {
   readonly heartbeatTicks: number;
   /**
-   * The minimum election timeout: no member campaigns earlier, and no member votes this soon after it heard a leader.
+   * The minimum election timeout. No member times out earlier, and a member refuses to vote for this long
+   * after its last contact with a leader.
    */
   readonly electionTicksMin: number;
-  /** Members choose their election timeout at random up to this value, so that they do not all campaign at once. */
+  /**
+   * The maximum election timeout. Each member chooses its timeout at random up to this value, so that the
+   * members do not all campaign at once.
+   */
   readonly electionTicksMax: number;
-  /** A leader that hears no quorum for this long steps down. No read relies on that. Absent: `activeTicks`. */
+  /**
+   * A leader steps down if no quorum has responded for this number of ticks. The correctness of reads does
+   * not depend on this limit. If absent, the limit is `activeTicks`.
+   */
   readonly quorumTicks?: number;
   /**
-   * While every follower has everything and answers, heartbeats are so much further apart. A follower waits so much longer for a leader to
-   * which it is connected. Absent: 0.
+   * The extra ticks between heartbeats while the group is idle, which means that every follower has the whole
+   * log and responds. A follower waits the same extra ticks for a leader to which it is connected. If absent,
+   * there is no slack.
    */
   readonly slackTicks?: number;
 }
 
 export interface LeaderRole {
   readonly kind: "leader";
-  /** All members of the latest configuration except the leader. */
+  /** The replication progress of each member of the latest configuration, except the leader. */
   readonly progress: Map<MemberId, Progress>;
-  /** This leader's first entry. Until it is committed and applied, the leader does not know what is committed. */
+  /**
+   * The index of this leader's first entry. Until that entry is committed and applied, the leader's state may
+   * lack entries that earlier leaders committed.
+   */
   readonly termStart: LogIndex;
   heartbeatElapsed: number;
-  /** Counts heartbeat rounds of this term. */
+  /** The number of the latest heartbeat round of this term. */
   round: number;
+  /**
+   * The leadership transfer in progress, or null. Its `isAsked` is true once `timeout-now` was sent to the
+   * target.
+   */
   transfer: { readonly to: MemberId; elapsedTicks: number; isAsked: boolean } | null;
-  /** This leader was removed from the voters, and has tried to transfer the leadership. */
+  /** True if this leader was removed from the voters, and has already tried to transfer the leadership. */
   isRetiring: boolean;
-  /** Oldest first. */
+  /** The reads that wait for a quorum to confirm the leadership, oldest first. */
   readonly reads: PendingRead[];
-  /** Payload that this leader accepted and that is not committed, oldest first. */
+  /**
+   * The last index and the payload size of each proposal that this leader has accepted and that is not
+   * committed yet, oldest first.
+   */
   readonly uncommitted: { readonly last: LogIndex; readonly bytes: number }[];
   uncommittedBytes: number;
 }
@@ -54,14 +74,17 @@ export type Role =
   | LeaderRole;
 
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;
-/** A message without its envelope. */
+/** A message without its sender, recipient and term. */
 export type Body = DistributiveOmit<Message, "from" | "to" | "term">;
 
 export interface EngineStart {
   readonly id: MemberId;
   readonly log: RaftLog;
   readonly membership: Membership;
-  /** This member does not campaign before this index is committed: until then it replays old entries. */
+  /**
+   * This member does not campaign before this index is committed, because until then it replays entries from
+   * before it joined.
+   */
   readonly promotableFrom: LogIndex;
   readonly timing: Timing;
   readonly limits: EngineLimits;
@@ -69,7 +92,10 @@ export interface EngineStart {
   readonly hard: HardState;
 }
 
-/** The data of an engine. The rules are in `roles`, `election`, `replication` and `transfer`. */
+/**
+ * The data of a Raft engine. The rules that change the data are in `roles.ts`, `election.ts`,
+ * `replication.ts` and `transfer.ts`.
+ */
 export class EngineState {
   readonly id: MemberId;
   readonly log: RaftLog;
@@ -83,21 +109,29 @@ export class EngineState {
   role: Role = { kind: "follower" };
   leaderId: MemberId | null = null;
   /**
-   * Ticks since a leader was last heard. It starts at 0, although none was heard: a member that has just started may
-   * have heard a leader right before it stopped. Both counts are negative while the slack lasts.
+   * The ticks since the last contact with a leader. The count starts at 0 although there was no contact yet,
+   * because a member that has just started may have had contact right before it stopped. A leader's message
+   * sets this count and `electionElapsed` to minus `slackTicks`, so both are negative while the slack lasts.
    */
   quietTicks = 0;
-  /** Ticks since the election timeout was last reset, by a leader's message or by a vote that this member gave. */
+  /**
+   * The ticks since the election timer was last reset. A leader's message, a vote that this member grants,
+   * and becoming a follower or a candidate each reset the timer.
+   */
   electionElapsed = 0;
+  /** The current election timeout, which is chosen at random at each reset. */
   patienceTicks = 0;
-  /** Messages that wait for a write: see `Engine.ready`. */
+  /** The messages that may be sent only after the next write to disk (see `Engine.ready`). */
   outbox: Message[] = [];
-  /** A leader's messages depend on nothing that is not on disk yet (thesis §10.2.1), so they need not wait. */
+  /**
+   * A leader's appends and heartbeats. They depend on nothing that is not on disk yet (thesis §10.2.1), so
+   * they need not wait for the next write.
+   */
   urgentOutbox: Message[] = [];
   readStates: ReadState[] = [];
-  /** Followers that need a snapshot and have not been reported yet. */
+  /** The followers that need a snapshot, and that `Engine.ready` has not reported to the driver yet. */
   snapshotsWanted: MemberId[] = [];
-  /** A snapshot that has arrived and is used in memory, but is not on disk yet. */
+  /** A received snapshot that is already in effect in memory, but is not on disk yet. */
   staged: StagedSnapshot | null = null;
 
   constructor(start: EngineStart) {
@@ -127,17 +161,20 @@ export class EngineState {
     return this.timing.slackTicks ?? 0;
   }
 
-  /** A follower that has been quiet for less counts as heard. */
+  /** The number of ticks without a response after which the leader stops regarding a follower as active. */
   get activeTicks(): number {
     return this.timing.electionTicksMin + this.slackTicks;
   }
 
-  /** Every member's vote counts, but only voters may campaign. */
+  /**
+   * Whether this member may campaign. Every member votes when asked, but only a voter may campaign, and only
+   * once the index `promotableFrom` is committed.
+   */
   get isPromotable(): boolean {
     return this.membership.countsAsVoter(this.id) && this.log.commitIndex >= this.#promotableFrom;
   }
 
-  /** The latest configuration is not committed yet. */
+  /** Whether the latest configuration is still uncommitted. */
   get isConfigPending(): boolean {
     return this.membership.latest.index > this.log.commitIndex;
   }
@@ -149,7 +186,8 @@ export class EngineState {
 
   resetPatience(): void {
     this.electionElapsed = 0;
-    // Above the minimum: at exactly the minimum, others that heard the leader a moment later would still refuse.
+    // The timeout is above the minimum. At exactly the minimum, members whose last contact with the leader
+    // was a moment later would still refuse to vote.
     this.patienceTicks = this.#random.integer(this.timing.electionTicksMin + 1, this.timing.electionTicksMax);
   }
 
@@ -158,14 +196,17 @@ export class EngineState {
     this.outbox.push({ ...body, from: this.id, to, term });
   }
 
-  /** For a leader: its term and its vote were on disk before it led. */
+  /**
+   * Queues a leader's message that need not wait for the next write, because the leader's term and vote were
+   * on disk before it became leader.
+   */
   sendAtOnce(to: MemberId, body: Body): void {
     assert(to !== this.id, "a member does not write to itself");
     assert(this.role.kind === "leader", "only a leader speaks before its disk has");
     this.urgentOutbox.push({ ...body, from: this.id, to, term: this.term });
   }
 
-  /** Appends entries of this leader's term. */
+  /** Appends new entries of this leader's term, and returns their ids. */
   appendOwn(items: readonly { readonly kind: EntryKind; readonly data: Uint8Array }[]): readonly EntryId[] {
     let index = this.log.last.index;
     const entries = items.map(({ kind, data }): Entry => {
@@ -176,7 +217,7 @@ export class EngineState {
     return entries.map(({ index, term }) => ({ index, term }));
   }
 
-  /** Changes the log and the configuration in effect together. */
+  /** Appends entries to the log, and updates the configuration in effect to match. */
   append(entries: readonly Entry[]): void {
     this.log.append(entries);
     this.membership.append(entries);

@@ -5,24 +5,27 @@ import { becomeFollower } from "./roles.ts";
 import type { EngineState, LeaderRole } from "./state.ts";
 
 /**
- * Leadership transfer (thesis §3.10): the leader accepts no more proposals, lets the target catch up, and tells it to
- * campaign at once. With new proposals the target might never catch up (hashicorp/raft #581).
+ * Leadership transfer (thesis §3.10). The leader stops accepting proposals, lets the target catch up, and
+ * then sends it `timeout-now`, which makes the target campaign at once. If the leader accepted new proposals,
+ * the target might never catch up (hashicorp/raft #581).
  */
 
 export type TransferAnswer =
   | { readonly ok: true; readonly to: MemberId }
   | {
       readonly ok: false;
-      /** `no-target`: no other voter is heard. */
+      /** `no-target` means that no other voter has responded recently. */
       readonly reason: "not-leader" | "not-a-voter" | "already-leader" | "no-target";
       readonly leaderId: MemberId | null;
     };
 
 /**
- * Transfers the leadership to another voter (thesis §3.10).
+ * Starts to transfer the leadership to another voter (thesis §3.10).
  *
- * @param to null: the voter with the most complete log.
- * @returns whether the transfer has started. It is complete once another leader is heard.
+ * @param to the target. If null, a transfer in progress continues, or else the responsive voter with the most
+ * complete log is chosen.
+ * @returns whether the transfer has started. The transfer is complete once this member learns of another
+ * leader.
  */
 export function startTransfer(state: EngineState, to: MemberId | null): TransferAnswer {
   const { role, leaderId } = state;
@@ -33,14 +36,17 @@ export function startTransfer(state: EngineState, to: MemberId | null): Transfer
   if (!votersOf(state.membership.latest.config).includes(target)) {
     return { ok: false, reason: "not-a-voter", leaderId };
   }
-  // Asking again does not extend the time.
+  // A repeated request for the same target does not extend the transfer's timeout.
   if (role.transfer?.to === target) return { ok: true, to: target };
   role.transfer = { to: target, elapsedTicks: 0, isAsked: false };
   continueTransfer(state, role, target);
   return { ok: true, to: target };
 }
 
-/** `from` may have caught up. */
+/**
+ * Sends `timeout-now` to the follower `from` if it is the target of the transfer and has caught up with the
+ * leader's log.
+ */
 export function continueTransfer(state: EngineState, leader: LeaderRole, from: MemberId): void {
   const { transfer } = leader;
   if (transfer === null || transfer.to !== from || transfer.isAsked) return;
@@ -49,7 +55,10 @@ export function continueTransfer(state: EngineState, leader: LeaderRole, from: M
   state.send(from, { type: "timeout-now" });
 }
 
-/** After an election timeout the transfer has failed, and this leader continues. */
+/**
+ * Advances the timer of a leadership transfer. After the minimum election timeout the transfer has failed,
+ * and this leader continues to lead.
+ */
 export function tickTransfer(state: EngineState, leader: LeaderRole, trueTicks: number): void {
   if (leader.transfer === null) return;
   leader.transfer.elapsedTicks += trueTicks;
@@ -57,8 +66,9 @@ export function tickTransfer(state: EngineState, leader: LeaderRole, trueTicks: 
 }
 
 /**
- * A leader that was removed from the voters leads until that is committed (thesis §4.2.2), without counting itself.
- * Then it transfers the leadership, and steps down even if nobody takes it.
+ * Makes a leader step down after it was removed from the voters. The leader continues until its removal is
+ * committed, without counting itself in quorums (thesis §4.2.2). Then it tries to transfer the leadership,
+ * and steps down even if the transfer fails.
  */
 export function retire(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
