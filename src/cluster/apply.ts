@@ -1,11 +1,13 @@
 /**
- * The state machine: what a command does to what is agreed.
+ * Raft's replicated state machine: how each command changes the cluster state.
  *
- * Total and deterministic: every command on every state has one answer, the same on every member. Whatever does not fit
- * is refused with a reason and changes nothing. Time and chance stand in the command, never here.
+ * `apply` is total and deterministic. Every command has exactly one result in every state, and that result is
+ * the same on every member. A command that is invalid in the state is refused with a code, and changes
+ * nothing. Timestamps and random values come from the command, and are never generated while it is applied.
  *
- * The same on every *release* that may be in one cluster: what is written here changes only together with the feature level. So it
- * is codes and values, and no sentence: those are made for whoever reads (`roadmap/0003-consensus.md`).
+ * The result must also be the same in every *release* that can run in one cluster, so whatever `apply` writes
+ * may change only together with the feature level. It therefore writes codes and values instead of sentences.
+ * The API words the sentences when somebody reads them (`roadmap/0003-consensus.md`).
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -120,14 +122,20 @@ import { noteDamage } from "./status/damage.ts";
 
 export type { Applied } from "./applied.ts";
 
-/** Applies one command. A refusal returns `state` itself. What somebody asked for leaves an entry in the audit trail. */
+/**
+ * Applies one command. A refusal returns the same `state` object. An accepted command that came through the
+ * API also creates an entry in the audit trail.
+ */
 export function apply(state: ClusterState | null, command: Command): Applied {
   if (levelOf(state) >= CODES_LEVEL) return applySafely(state, command);
   const applied = applyAudited(state, command);
   return levelOf(applied.state) >= CODES_LEVEL ? applied : asRelease020(state, applied);
 }
 
-/** From this feature level on codes are agreed, and below it the sentences of release 0.2.0. */
+/**
+ * From this feature level on, outcomes and events contain codes. Below it they contain the exact sentences of
+ * release 0.2.0.
+ */
 const CODES_LEVEL = 5;
 
 function levelOf(state: ClusterState | null): number {
@@ -135,9 +143,11 @@ function levelOf(state: ClusterState | null): number {
 }
 
 /**
- * An error in the rules costs this one command: every member refuses it. The error's text may differ between members, so it is not agreed.
+ * Applies a command so that an exception in its handler fails only this command, which every member then
+ * refuses. The exception's text may differ between members, so it is not part of the replicated result.
  *
- * @throws whatever the rules threw, where the log is of a newer release: others may have an answer.
+ * @throws the handler's exception if the Raft log has a higher feature level than this release knows, because
+ * members of the newer release may have applied the command successfully.
  */
 function applySafely(state: ClusterState | null, command: Command): Applied {
   try {
@@ -165,9 +175,9 @@ function applyUnaudited(state: ClusterState | null, command: Command): Applied {
   if (change.kind === "form") return state === null ? form(command, change) : refuse(state, "already-formed");
   if (state === null) return refuse(state, "not-formed");
   if (!isUnderstoodByAll(state, change)) return refuse(state, "feature-level-low");
-  // A kind that only a newer release writes must not pass for anything else.
+  // An unknown kind comes from a newer release. It must throw, and not be mistaken for any other kind.
   if (!Object.hasOwn(HANDLERS, change.kind)) return unreachable(change as never);
-  // The table pairs each kind with its own change.
+  // The cast is safe, because `HANDLERS` has the matching handler for each kind.
   const handle = HANDLERS[change.kind] as Handler<FormedKind>;
   return unlessLostInUpgrade(state, unlessLiveInDrill(state, handle(state, command, change)));
 }
@@ -179,7 +189,7 @@ type Handler<Kind extends FormedKind> = (
   change: ChangeOf<Kind>,
 ) => Applied;
 
-/** What each kind of command does to a cluster that is formed. */
+/** The handler of each kind of command, for a cluster that has been formed. */
 const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "create-join-token": createJoinToken,
   "create-token": createToken,

@@ -1,24 +1,28 @@
 /**
- * Encodes log entries of the kind `command`: JSON in UTF-8 with a version.
+ * Encodes Raft log entries of the kind `command` as versioned JSON in UTF-8.
  *
- * Version 1 is only the command. Version 2 adds the client's session, and opening a session.
+ * Version 1 contains only the command. Version 2 adds the client's session, and the entry that opens a
+ * session.
  */
 import { AssertionError } from "../base/assert.ts";
 import type { Command } from "./command.ts";
 
-/** A larger command would not fit into a frame between members. */
+/** The largest size of an encoded command, which must fit into a frame between members. */
 export const COMMAND_BYTES_MAX = 1024 * 1024;
 
 /**
- * The session and number of a client's command. A repeated number gets the first answer, so the client can repeat it as often as it
- * likes, through any leader.
+ * The session and the sequence number of a client's command. A repeated sequence number gets the result of
+ * the first command, so the client can retry as often as it likes, through any leader.
  */
 export interface ClientSession {
-  /** Chosen by the client when it opens the session, and never used again. */
+  /** The session's id. The client chooses it when it opens the session, and never reuses it. */
   readonly client: string;
-  /** From 1, one per command. */
+  /** The command's number in the session, starting at 1. */
   readonly sequence: number;
-  /** The client has received all answers up to this number, so they can be dropped. Smaller than `sequence`. */
+  /**
+   * The client has received all results up to this sequence number, so the state machine can drop them. It is
+   * smaller than `sequence`.
+   */
   readonly acknowledged: number;
 }
 
@@ -27,22 +31,24 @@ export type EntryData =
   | { readonly kind: "open-session"; readonly client: string };
 
 /**
- * A command as the data of a log entry.
+ * Encodes a command as the data of a log entry.
  *
- * @param session null: the command has none. Then only its id prevents that it is applied twice.
+ * @param session null if the command has no session. Only the command's id then prevents it from being
+ * applied twice.
  */
 export function encodeCommand(command: Command, session: ClientSession | null = null): Uint8Array {
   return encode(session === null ? { v: 1, command } : { v: 2, command, session });
 }
 
-/** The request to open a session, as the data of a log entry. */
+/** Encodes the request to open a session as the data of a log entry. */
 export function encodeOpenSession(client: string): Uint8Array {
   return encode({ v: 2, openSession: { client } });
 }
 
 /**
- * @throws {AssertionError} for an unknown version: a member must not apply what it does not understand, because its state would differ
- *   from the others'.
+ * Decodes the data of a log entry.
+ * @throws {AssertionError} for an unknown version. A member must not apply an entry that it does not
+ * understand, because its state would then differ from the other members' states.
  */
 export function decodeEntry(data: Uint8Array): EntryData {
   const value = JSON.parse(new TextDecoder().decode(data)) as Encoded;

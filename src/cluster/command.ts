@@ -1,3 +1,8 @@
+/**
+ * The commands in the Raft log, and their outcomes and events. They are stored and replayed, so their kinds
+ * and fields keep the spelling of their release. A kind that starts with `note-` records a fact in the
+ * cluster state or as an event.
+ */
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { NotedStanza } from "./backup/backup-tool.ts";
@@ -45,37 +50,45 @@ import type {
 } from "./state.ts";
 
 /**
- * One entry of the log: a change of the cluster state. `apply()` makes it or refuses it with a reason. Both are
- * deterministic, so times and random values are part of the entry.
+ * One entry of the Raft log, which requests a change of the cluster state. `apply()` carries out the change,
+ * or refuses it with a code. That must be deterministic, so timestamps and random values are part of the
+ * entry.
  */
 export interface Command {
-  /** Unique for each request. A command that is proposed twice takes effect once. */
+  /**
+   * The id of the command, which is unique for each request. A command that is proposed twice takes effect
+   * once.
+   */
   readonly id: string;
-  /** The proposer's wall clock, for people and for expiry times. */
+  /** The time of the proposer's wall clock. It is displayed, and expiry times are compared with it. */
   readonly atMs: number;
-  /** The author: a token's id, `issuer#subject` of an identity provider, `local` for the Unix socket, or `leader`. */
+  /**
+   * The author: a token's id, `issuer#subject` of an identity provider, `local` for the Unix socket, or
+   * `leader`.
+   */
   readonly by: string;
   readonly change: Change;
-  /** The request to the API, if there was one. */
+  /** The API request that led to the command, if there was one. */
   readonly asked?: RequestOrigin;
 }
 
 /** The request that led to a change. */
 export interface RequestOrigin {
-  /** The client's IP address. Null: a Unix socket. */
+  /** The client's IP address. Null if the request came over the Unix socket. */
   readonly address: string | null;
-  /** Method and path, without the query: `POST /v1/pause`. */
+  /** The method and the path, without the query, for example `POST /v1/pause`. */
   readonly request: string;
-  /** The reason that the author gave. Absent: none. */
+  /** The reason that the author gave, if any. */
   readonly reason?: string;
-  /** The member that got the request. Absent: unknown. */
+  /** The member that received the request, if that is known. */
   readonly member?: MemberId;
-  /** The author's name from the identity provider. Absent: unknown. */
+  /** The author's name according to the identity provider, if that is known. */
   readonly callerName?: string;
 }
 
+/** The change that a command requests. `apply.ts` has the handler of each kind. */
 export type Change =
-  /** The first command of a log. */
+  /** Forms the cluster. This is the first command of every Raft log. */
   | {
       readonly kind: "form";
       readonly clusterId: ClusterId;
@@ -85,7 +98,10 @@ export type Change =
       readonly member: Member;
       readonly token: ApiToken;
       readonly featureLevel: number;
-      /** As in `ClusterState`. */
+      /**
+       * Clients on other hosts need TLS, unless `pg_hba.conf` rules are set. Absent in clusters that the
+       * first release formed.
+       */
       readonly requiresTls?: true;
     }
   | {
@@ -94,7 +110,8 @@ export type Change =
       readonly secretHash: string;
       readonly expiresAtMs: number;
       /**
-       * The new member takes the name of this one, whose removal starts at the same time. Absent: it replaces none.
+       * The member that the joining member replaces. The new member takes its name, and its removal starts at
+       * the same time. If absent, no member is replaced.
        */
       readonly replaces?: MemberId;
     }
@@ -107,35 +124,44 @@ export type Change =
       readonly expiresAtMs?: number;
     }
   | { readonly kind: "revoke-token"; readonly tokenId: string }
-  /** The token was used at the command's time. */
+  /** Records that the token was used at the command's time. */
   | { readonly kind: "note-token-use"; readonly tokenId: string }
-  /** Ends one session of the console, which would last until `endsAtMs`. */
+  /** Signs out one session of the web console, which would otherwise last until `endsAtMs`. */
   | { readonly kind: "sign-out"; readonly sessionId: string; readonly endsAtMs: number }
   | { readonly kind: "sign-out-all" }
   | SiteChange
   | UpgradeChange
   | { readonly kind: "add-member"; readonly member: Member; readonly joinTokenId: string }
   | { readonly kind: "set-member-voting"; readonly memberId: MemberId; readonly voting: VotingChoice }
-  /** Only the given tags change. */
+  /** Changes the given tags of a member. Its other tags stay unchanged. */
   | { readonly kind: "set-member-tags"; readonly memberId: MemberId; readonly tags: Partial<MemberTags> }
-  /** The member's host has new addresses. */
+  /** Records new addresses of the member's host. */
   | { readonly kind: "move-member"; readonly memberId: MemberId; readonly addresses: MemberAddresses }
-  /** Whether the member's PostgreSQL asks the others for their password, and how poolers verify it then. */
+  /**
+   * Records whether the member's PostgreSQL requires a password from the other members, as it does with
+   * custom certificates. `shows` is what poolers need to verify those certificates.
+   */
   | {
       readonly kind: "ask-password";
       readonly memberId: MemberId;
       readonly isAsked: boolean;
       readonly shows?: ShownTrust;
     }
-  /** Whether the member's host has a pooler. */
+  /** Records whether the member's host runs a pooler. */
   | { readonly kind: "note-pooler"; readonly memberId: MemberId; readonly hasPooler: boolean }
-  /** The log on the member's disk reaches this entry. */
+  /**
+   * Records that the Raft log on the member's disk reaches `index`, and in `data` how far its WAL reaches. A
+   * disk that later has less was restored from a snapshot.
+   */
   | {
       readonly kind: "note-log";
       readonly memberId: MemberId;
       readonly index: LogIndex;
       readonly data?: DataNote;
-      /** The same of other members: each entry costs every host some pages of its disk. */
+      /**
+       * The same facts for further members. They share one entry, because each entry makes every host write
+       * several pages.
+       */
       readonly others?: readonly {
         readonly memberId: MemberId;
         readonly index: LogIndex;
@@ -144,59 +170,84 @@ export type Change =
     }
   /** Starts the removal of a member. */
   | { readonly kind: "remove-member"; readonly memberId: MemberId; readonly operationId: string }
-  /** Ends a removal, when no commit and no Raft configuration needs the member any more. */
+  /**
+   * Completes the removal of a member, once neither PostgreSQL's commits nor the Raft configuration need the
+   * member.
+   */
   | { readonly kind: "forget-member"; readonly memberId: MemberId }
-  /** A removed member has erased the cluster's secrets from its disk. */
+  /** Records that a removed member has erased the cluster's secrets from its disk. */
   | { readonly kind: "note-erased"; readonly memberId: MemberId }
-  /** Every member supports this feature level. */
+  /** Raises the cluster's feature level to one that every member supports. */
   | { readonly kind: "raise-feature-level"; readonly level: number }
   /**
-   * The majority is lost, and this member continues alone (`cluster/members/recover-group.ts`). This command is never
-   * proposed: the recovery writes it to the log of a stopped member.
+   * Makes one member a new cluster after the majority was lost (`cluster/members/recover-group.ts`). This
+   * command is never proposed. The recovery writes it directly to the Raft log of a stopped member.
    */
   | {
       readonly kind: "recover-group";
       readonly clusterId: ClusterId;
       readonly memberId: MemberId;
-      /** An operator wants this member's PostgreSQL as primary, whatever other members may have acknowledged. */
+      /**
+       * True if an operator wants this member's PostgreSQL as the primary, even if other members have
+       * acknowledged commits that it lacks.
+       */
       readonly makePrimary: boolean;
-      /** The first epoch of the new cluster. Absent before feature level 6: a primary keeps its epoch, and the next one is 1,000 further. */
+      /**
+       * The first epoch of the new cluster. Absent before feature level 6, where a primary keeps its epoch,
+       * and the next epoch is higher by 1,000.
+       */
       readonly epoch?: Epoch;
-      /** All members are lost, and `memberId` is this new one. `history`: the lost cluster's last, by its archive. Absent: a member is left. */
+      /**
+       * Present if all members were lost, so that `memberId` is this new member. `history` is the lost
+       * cluster's last timeline history, according to its WAL archive. Absent if a member has survived.
+       */
       readonly newcomer?: { readonly member: Member; readonly history: Lineage };
-      /** The cluster that is left is remembered (`cluster/members/former-clusters.ts`). Absent before feature level 7. */
+      /**
+       * Makes the new cluster remember the former cluster, so that it can stop that cluster's members
+       * (`cluster/members/former-clusters.ts`). Absent before feature level 7.
+       */
       readonly former?: { readonly logIndex?: LogIndex; readonly isConfirmed?: true };
-      /** With `newcomer`: the new cluster is a drill (`cluster/backup/drill.ts`). */
+      /**
+       * The new cluster is a disaster recovery drill (`cluster/backup/drill.ts`). Used only together with
+       * `newcomer`.
+       */
       readonly isDrill?: true;
     }
-  /** The members of the clusters that this one was recovered from are to stop, whatever they object. */
+  /**
+   * An operator confirms the recovery. The members of the clusters from which this cluster was recovered must
+   * then stop, even if they object.
+   */
   | { readonly kind: "confirm-recovery" }
-  /** An operator means what the warnings of these subjects report. */
+  /** An operator acknowledges what the warnings on these subjects report (`guacamole confirm`). */
   | { readonly kind: "confirm"; readonly subjects: readonly Subject[] }
-  /** Creates the PostgreSQL cluster: initdb on this member, clones on the others. */
+  /** Creates PostgreSQL's data: this member runs `initdb`, and the other members clone it. */
   | {
       readonly kind: "initialize";
       readonly memberId: MemberId;
       readonly operationId: string;
       readonly options: InitdbOptions;
     }
-  /** initdb has finished. From now on only data with this system identifier counts. */
+  /**
+   * Records the system identifier after `initdb` has finished. From then on only data with this system
+   * identifier is accepted.
+   */
   | { readonly kind: "record-system"; readonly memberId: MemberId; readonly systemIdentifier: string }
-  /** Ends the epoch: standbys pledge, and receive nothing more of it. */
+  /** Fences the epoch. Each standby then pledges to accept no more WAL of that epoch. */
   | {
       readonly kind: "fence";
       readonly epoch: Epoch;
       readonly reason: string;
       readonly preferredId: MemberId | null;
       /**
-       * The leader's observations, one sentence each, and how long the problem had lasted.
+       * The leader's observations that led to the fence, one sentence each. `detectionMs` is how long the
+       * problem had lasted.
        */
       readonly evidence?: readonly string[];
       readonly detectionMs?: number | null;
     }
   /**
-   * Starts the epoch after `previousEpoch`. A second appointment after the same epoch is refused, so there is one
-   * winner.
+   * Appoints the successor, which starts the epoch after `previousEpoch`. A second appointment after the same
+   * epoch is refused, so there is only one successor. `cohort` is the new epoch's synchronous standbys.
    */
   | {
       readonly kind: "appoint";
@@ -206,14 +257,17 @@ export type Change =
       readonly position: Position | null;
       readonly timelines: readonly TimelineEpoch[];
       readonly reason: string;
-      /** Why the other members were not chosen. */
+      /** Why each of the other members was not chosen. */
       readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
-      /** For the failover history. */
+      /** The members' WAL positions when the successor was chosen, for the failover history. */
       readonly positions?: readonly FailoverPosition[];
       readonly sinceFenceMs?: number | null;
-      /** Why acknowledged commits may be lost. Absent: none are. */
+      /** Why acknowledged commits may be lost. Absent if none can be lost. */
       readonly loss?: string;
-      /** The member runs as primary on this timeline, under this epoch so far, and is not promoted. Absent: it is a standby. */
+      /**
+       * Present if the member already runs as a primary, on this timeline and so far under this epoch, and is
+       * therefore not promoted. Absent if the member is a standby.
+       */
       readonly continues?: TimelineEpoch;
     }
   | {
@@ -221,71 +275,101 @@ export type Change =
       readonly epoch: Epoch;
       readonly timeline: Lineage["timeline"];
       readonly ancestors: readonly Ancestor[];
-      /** Of that timeline. Only with a link to another site. */
+      /**
+       * A hash of the timeline's first WAL record, which distinguishes it from another timeline with the same
+       * number. Present only if the cluster is linked to another site.
+       */
       readonly mark?: string;
       readonly sinceFenceMs?: number | null;
     }
-  /** The progress of a failover, recorded once per phase. */
+  /** Records that a failover has reached a phase. Each phase is recorded once. */
   | {
       readonly kind: "record-phase";
       readonly epoch: Epoch;
       readonly phase: FailoverPhase;
       readonly sinceFenceMs: number | null;
     }
-  /** The primary may start again after its clean end; and it was seen to run. */
+  /**
+   * `allow-resume` lets the primary start again in the same epoch after a clean shutdown at `fromLsn`.
+   * `record-resumed` records that the primary was then seen running.
+   */
   | { readonly kind: "allow-resume"; readonly epoch: Epoch; readonly fromLsn: Lsn; readonly bootId: string }
   | { readonly kind: "record-resumed"; readonly epoch: Epoch }
-  /** Segments before this position have vanished from the running primary. */
+  /**
+   * Records that WAL segments before `lsn` have vanished from the running primary, so that standbys may have
+   * confirmed zeros instead of that WAL.
+   */
   | { readonly kind: "doubt-wal"; readonly epoch: Epoch; readonly lsn: Lsn }
-  /** The unlogged tables and slots that were lost when this epoch began. */
+  /** Records the unlogged tables and replication slots that were lost when this epoch started. */
   | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: LostBesides }
-  /** Changes the cluster's settings. Refused if they have another generation by now. */
+  /** Replaces the spec. The command is refused if the current spec is not of `generation`. */
   | {
       readonly kind: "change-spec";
       readonly generation: Generation;
       readonly spec: ClusterSpec;
-      /** The declared roles and databases stay as they are, and are left out of `spec`. */
+      /** The declared roles and databases stay unchanged, and are omitted from `spec`. */
       readonly keepsDeclared?: true;
-      /** Changes of declared roles and databases in the same step. */
+      /** Changes of declared roles and databases, which take effect together with the new spec. */
       readonly declares?: DeclaredChanges;
-      /** The same for members' tags. */
+      /** Changes of members' tags, which take effect together with the new spec. */
       readonly tags?: readonly TagChange[];
-      /** Names that join those of the state. */
+      /**
+       * The names of settings whose values came from files, and so are secrets. They are added to
+       * `ClusterState.fromFiles`.
+       */
       readonly fromFiles?: readonly string[];
     }
   /**
-   * Changes single declarations, so that the entry does not contain thousands of others. Refused if the settings have
-   * another generation by now.
+   * Changes individual declared objects, so that the log entry need not contain the thousands of others. The
+   * command is refused if the current spec is not of `generation`.
    */
   | { readonly kind: "declare"; readonly generation: Generation; readonly changes: DeclaredChanges }
-  /** No member has these replication slots any more. */
+  /** Records that every member has dropped these replication slots. */
   | { readonly kind: "forget-slots"; readonly slots: readonly DroppedSlot[] }
-  /** All declarations up to this revision were in effect on the primary. */
+  /** Records that all declared objects up to this revision were in effect on the primary. */
   | { readonly kind: "note-declared"; readonly revision: number }
-  /** The objects that declared drops mean. `dropped`: these roles were dropped, because the spec declares them absent. */
+  /**
+   * Records the OID of the object to which each declared drop refers. `dropped` lists the roles that were
+   * dropped because the spec declares them absent.
+   */
   | { readonly kind: "note-drops"; readonly targets: DropTargets; readonly dropped?: DroppedRoles }
-  /** Pauses automatic failover until every reason is removed. */
+  /** Pauses automatic failover for this reason. The pause lasts until every reason has been removed. */
   | { readonly kind: "pause"; readonly reason: string }
-  /** Removes a reason; null: all of them. */
+  /** Removes one reason for pausing automatic failover, or all reasons if `reason` is null. */
   | { readonly kind: "resume"; readonly reason: string | null }
-  /** An operator ends the epoch in favour of a member, and accepts the loss of commits that it does not have. */
+  /**
+   * An operator fences the epoch in favour of a member, and accepts the loss of the commits that this member
+   * lacks.
+   */
   | {
       readonly kind: "accept-loss";
       readonly epoch: Epoch;
       readonly memberId: MemberId;
       readonly position: Position;
       readonly expiresAtMs: number;
-      /** The member has restored data, so it may be the epoch's own primary. Absent: it may not. */
+      /**
+       * The member's data was restored to an earlier time. Only then may the member be the epoch's own
+       * primary.
+       */
       readonly isRestored?: true;
     }
-  /** Announces new synchronous standbys. Until they are settled, both the old and the new rule count. */
+  /**
+   * Announces new synchronous standbys (`cohort`). Until `settle-cohort`, the primary may use the old or the
+   * new set, so a failover must satisfy both.
+   */
   | { readonly kind: "change-cohort"; readonly epoch: Epoch; readonly cohort: Cohort }
-  /** The announced standbys are in effect, and have everything that the old ones acknowledged. */
+  /**
+   * Records that the announced synchronous standbys are in effect, and have all commits that the old ones
+   * acknowledged.
+   */
   | {
       readonly kind: "settle-cohort";
       readonly epoch: Epoch;
       readonly cohort: Cohort;
-      /** The number of the announcement in its epoch (`CohortName`). */
+      /**
+       * The number of the announcement within its epoch (`CohortName`). It distinguishes two announcements of
+       * the same standbys.
+       */
       readonly number?: number;
     }
   | { readonly kind: "mark-data-ready"; readonly memberId: MemberId }
@@ -293,18 +377,23 @@ export type Change =
       readonly kind: "reinitialize-member";
       readonly memberId: MemberId;
       readonly operationId: string;
-      /** The data directory that is to go. Absent: it is not known. */
+      /** The id of the data directory that is to be replaced. Absent if the id is unknown. */
       readonly dataId?: string;
-      /** Absent: as the spec says. */
+      /** The source of the new copy. If absent, the spec decides. */
       readonly from?: CloneFrom;
     }
-  /** Stops a member's PostgreSQL until `start-member`. A primary hands over first. */
+  /**
+   * Stops a member's PostgreSQL until `start-member`. If the member is the primary, a switchover comes first.
+   */
   | {
       readonly kind: "stop-member";
       readonly memberId: MemberId;
       readonly operationId: string;
       readonly reason?: string;
-      /** As in `StoppedMember`. */
+      /**
+       * The entire host is under maintenance, not only its PostgreSQL, so another member should lead the Raft
+       * group.
+       */
       readonly isHostAway?: true;
     }
   | { readonly kind: "start-member"; readonly memberId: MemberId; readonly operationId: string }
@@ -314,17 +403,24 @@ export type Change =
       readonly operationId: string;
       readonly epoch: Epoch;
       /**
-       * The schedule that this switchover carries out and ends. Absent: it was not scheduled.
+       * The scheduled switchover that this command carries out and removes. Absent if the switchover was not
+       * scheduled.
        */
       readonly scheduleId?: string;
-      /** As in `Switchover`. */
+      /**
+       * Transactions that outlast the poolers' pause are interrupted. If absent, such transactions make the
+       * switchover fail.
+       */
       readonly interrupts?: true;
-      /** An operator has named a target that is outside the cohort because it is unfit. It needs the primary's last record. */
+      /**
+       * An operator has named a target that is not a synchronous standby because it is unfit. The target is
+       * promoted only if it has the primary's last WAL record.
+       */
       readonly isOutside?: true;
     }
   /**
-   * Schedules a switchover away from this primary, by the leader's wall clock. `targetId` null: to the best standby
-   * at that time.
+   * Schedules a switchover away from this primary for `dueAtMs`, by the leader's wall clock. If `targetId` is
+   * null, the best standby at that time is chosen.
    */
   | {
       readonly kind: "schedule-switchover";
@@ -333,34 +429,55 @@ export type Change =
       readonly targetId: MemberId | null;
       readonly dueAtMs: number;
     }
-  /** Cancels a scheduled switchover. `reason`: why it was impossible at its time; null: somebody cancelled it. */
+  /**
+   * Cancels a scheduled switchover. `reason` is why the switchover was impossible when it was due, or null if
+   * a user cancelled it.
+   */
   | { readonly kind: "cancel-switchover"; readonly scheduleId: string; readonly reason: string | null }
   /** Records the result of a hook. */
   | ({ readonly kind: "note-hook"; readonly memberId: MemberId } & Omit<HookResult, "atMs">)
-  /** The member's PostgreSQL has found a damaged page. `damage` null: other data has replaced the damaged data. */
+  /**
+   * Records that the member's PostgreSQL has found a damaged page. `damage` is null if the damaged data has
+   * been replaced.
+   */
   | { readonly kind: "note-damage"; readonly memberId: MemberId; readonly damage: Damage | null }
   /** Records a manual change of PostgreSQL's configuration on a host. */
   | ({ readonly kind: "note-drift"; readonly memberId: MemberId } & ConfigDrift)
-  /** Records what a member has ended, because commits waited for its replay. */
+  /**
+   * Records what a standby did to unblock its WAL replay, for which commits were waiting: resuming the
+   * replay, terminating sessions, or restarting.
+   */
   | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & FreedReplay)
-  /** Records failed `DEALLOCATE`s in a member's log. `moves`: their role gets session pooling, unless a mode was chosen. */
+  /**
+   * Records failed `DEALLOCATE` statements that were found in the log of a member's PostgreSQL. If `moves` is
+   * true, their role is switched to session pooling, unless a pooling mode was chosen for it.
+   */
   | {
       readonly kind: "note-deallocate";
       readonly memberId: MemberId;
       readonly failure: FailedDeallocate;
       readonly moves: boolean;
     }
-  /** Records a slot that a dropped subscription leaves on its publisher, or that it is gone. */
+  /**
+   * Records a replication slot that a dropped subscription has left on its publisher. With `isGone`, records
+   * that the slot does not exist any more.
+   */
   | { readonly kind: "note-left-slot"; readonly leftSlot: LeftSlot; readonly isGone: boolean }
-  /** Records that warnings have begun and ended. What is recorded already is passed over. */
+  /** Records that warnings were raised or cleared. A change that is already recorded is ignored. */
   | {
       readonly kind: "note-warnings";
       readonly begun: readonly BegunWarning[];
       readonly ended: readonly WarningKey[];
     }
-  /** A receiver of notifications needs no event up to this one. Null: no host names it any more. */
+  /**
+   * Records that a receiver of notifications needs no more events up to `eventId`. `eventId` is null if no
+   * host has that receiver configured any more.
+   */
   | { readonly kind: "note-delivery"; readonly receiverId: string; readonly eventId: number | null }
-  /** Creates a temporary superuser for one person and one client address. The password is not part of the command. */
+  /**
+   * Requests break-glass access, which is a temporary superuser for one person and one client address. The
+   * command contains the password's verifier, but not the password.
+   */
   | {
       readonly kind: "request-break-glass";
       readonly grantId: string;
@@ -371,16 +488,22 @@ export type Change =
       readonly durationMs: number;
     }
   | { readonly kind: "approve-break-glass"; readonly grantId: string }
-  /** Extends the access by this time. */
+  /** Extends the break-glass access by `durationMs`. */
   | { readonly kind: "extend-break-glass"; readonly grantId: string; readonly durationMs: number }
   /** Records local superuser access that was found on a host. */
   | { readonly kind: "note-local-access"; readonly access: NotedLocalAccess }
-  /** Records roles that got the rights of a superuser while this break-glass role existed, and still have them. */
+  /**
+   * Records the roles that gained superuser privileges while this break-glass role existed, and still have
+   * them.
+   */
   | { readonly kind: "note-powerful-roles"; readonly role: string; readonly names: readonly string[] }
-  /** The roles on the primary with the rights of a superuser. Null: too many to store. */
+  /**
+   * Records the roles that have superuser privileges on the primary. `roles` is null if there are too many to
+   * store.
+   */
   | { readonly kind: "record-powerful-roles"; readonly roles: PowerfulRoles }
   | { readonly kind: "end-break-glass"; readonly grantId: string; readonly why: BreakGlassEnd }
-  /** Records a role certificate before it is handed out. */
+  /** Records a role's client certificate before it is handed out. */
   | {
       readonly kind: "note-role-certificate";
       readonly role: string;
@@ -388,9 +511,12 @@ export type Change =
       readonly authority: string;
       readonly expiresAtMs: number;
     }
-  /** Revokes a role certificate. `serial` null: all certificates of the role. */
+  /** Revokes a role's client certificate. If `serial` is null, all certificates of the role are revoked. */
   | { readonly kind: "revoke-role-certificates"; readonly role: string; readonly serial: string | null }
-  /** Plans a restart of PostgreSQL on these members. `instance`: the server that runs there now. */
+  /**
+   * Plans a restart of PostgreSQL on these members. `instance` identifies the server process that runs on the
+   * member at the time of the request. With `mayStall`, commits may have to wait while a standby restarts.
+   */
   | {
       readonly kind: "plan-restart";
       readonly operationId: string;
@@ -400,7 +526,7 @@ export type Change =
       readonly timeoutMs: number;
       readonly targets: readonly { readonly memberId: MemberId; readonly instance: string }[];
     }
-  /** Plans the pending restarts, in the maintenance window that opened at `startMs`. */
+  /** Plans the pending restarts in the maintenance window that opened at `startMs`. */
   | {
       readonly kind: "begin-window-restart";
       readonly startMs: number;
@@ -409,7 +535,10 @@ export type Change =
       readonly timeoutMs: number;
       readonly targets: readonly { readonly memberId: MemberId; readonly instance: string }[];
     }
-  /** Schedules the primary's return to its preferred zone for now. `lastId`: the return before it, as the leader knew. */
+  /**
+   * Schedules an immediate switchover back to the primary's preferred zone. `lastId` identifies the previous
+   * such switchover, as the leader knew it. The command is refused if there was another one since.
+   */
   | {
       readonly kind: "plan-return";
       readonly scheduleId: string;
@@ -418,7 +547,10 @@ export type Change =
       readonly generation: Generation;
       readonly lastId: string | null;
     }
-  /** What the leader knows of a restart that waits for a window. Null: none does. */
+  /**
+   * Records the leader's information on a restart that waits for a maintenance window. `pending` is null if
+   * no restart is waiting.
+   */
   | { readonly kind: "note-window"; readonly generation: Generation; readonly pending: PendingRestart | null }
   | ({ readonly kind: "begin-restart-step"; readonly operationId: string } & RestartStep)
   | {
@@ -432,20 +564,23 @@ export type Change =
       readonly operationId: string;
       readonly wish: "pause" | "resume" | "cancel";
     }
-  /** Starts the replacement of the certificate authority. First, every member trusts both. */
+  /**
+   * Starts to replace the certificate authority (CA). In the first step, every member comes to trust both the
+   * old and the new CA.
+   */
   | {
       readonly kind: "replace-authority";
       readonly operationId: string;
-      /** The member that got the request. */
+      /** The member that received the request. */
       readonly memberId: MemberId;
-      /** The certificate (PEM) of the present authority, and its SHA-256. */
+      /** The certificate (PEM) of the current CA. `presentFingerprint` is its SHA-256. */
       readonly presentPem: string;
       readonly presentFingerprint: string;
       readonly authority: CertificateAuthority;
       readonly fingerprint: string;
       readonly isHeld: boolean;
     }
-  /** Every member is ready for the next step. */
+  /** Advances the replacement of the CA, once every member is ready for the next step. */
   | {
       readonly kind: "advance-authority";
       readonly operationId: string;
@@ -456,19 +591,25 @@ export type Change =
       readonly operationId: string;
       readonly wish: "hold" | "resume" | "cancel";
     }
-  /** Records a backup, or a step of a restore. `detail` has no command, which may contain a key. */
+  /**
+   * Records the start of a backup, or of a step of a restore. `detail` never contains a shell command,
+   * because a command may contain a secret key.
+   */
   | {
       readonly kind: "begin-host-operation";
       readonly operationId: string;
       readonly operationKind: HostOperationKind;
       readonly memberId: MemberId;
       readonly detail: string;
-      /** Two requests with one Idempotency-Key have one command. This tells whose was committed. */
+      /**
+       * A value that is unique to the request. Two requests with the same Idempotency-Key share one command
+       * id, and this value shows which request's command was committed.
+       */
       readonly attempt: string;
     }
-  /** The member stops the work, and then ends the operation. */
+  /** Cancels an operation on a host. The member stops the work, and then finishes the operation. */
   | { readonly kind: "cancel-host-operation"; readonly operationId: string }
-  /** The leader begins a backup or a rehearsal that is due. */
+  /** Starts a backup or a restore test that is due. The leader proposes this command. */
   | {
       readonly kind: "begin-job";
       readonly job: Job;
@@ -476,7 +617,11 @@ export type Change =
       readonly memberId: MemberId;
       readonly run: DueRun;
     }
-  /** These backups and the WAL before this file are to go, by the settings and the history of this generation and epoch. */
+  /**
+   * Starts the removal of these backups, and of the archived WAL before the file `walBefore`. The decision
+   * rests on the spec of `generation` and the timeline history of `epoch`, and the command is refused if
+   * either has changed.
+   */
   | {
       readonly kind: "begin-expiry";
       readonly expiryId: string;
@@ -485,18 +630,30 @@ export type Change =
       readonly generation: Generation;
       readonly epoch: Epoch;
     }
-  /** An operator has asked for a removal, so the backups from before a shorter retention need not wait. */
+  /**
+   * Ends the grace period for the backups from before the retention was shortened, because an operator has
+   * requested their removal.
+   */
   | { readonly kind: "end-retention-grace" }
-  /** A member has seen pgBackRest's stanza, so it is never created again in these repositories. */
+  /**
+   * Records that a member has seen pgBackRest's stanza, so that the stanza is never created again in these
+   * repositories.
+   */
   | { readonly kind: "note-stanza"; readonly stanza: NotedStanza }
-  /** What a new list shows to be gone. `walBefore` null: no WAL is. */
+  /**
+   * Completes a removal of backups and WAL, with what a new listing shows to be gone. `walBefore` is null if
+   * no WAL was removed.
+   */
   | {
       readonly kind: "end-expiry";
       readonly expiryId: string;
       readonly removed: readonly string[];
       readonly walBefore: string | null;
     }
-  /** Changes nothing. It gives a request that acted only on a host, like a reload, its entry in the audit trail. */
+  /**
+   * Changes nothing. The command only creates the audit entry for a request that acted on a host alone, such
+   * as a reload.
+   */
   | { readonly kind: "note-request" }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }
   | {
@@ -511,7 +668,7 @@ export type Change =
       readonly status: "succeeded" | "failed";
       readonly message: string;
       readonly rehearsed?: Rehearsed;
-      /** Of a `reinitialize` that fails: the member's present data counts again. */
+      /** For a failed `reinitialize`: the member keeps its existing data, which is considered ready again. */
       readonly keepsData?: true;
     };
 
@@ -521,21 +678,30 @@ export type Outcome =
   | {
       readonly ok: false;
       readonly code: RefusalCode;
-      /** With `operation-running`, from feature level 7 on. */
+      /**
+       * The operation that blocks the command, if the code is `operation-running`. Present from feature level
+       * 7 on.
+       */
       readonly holder?: Holder;
-      /** Only below feature level 5, like the hint. Otherwise `api/http/refusal-sentences.ts` has the sentence. */
+      /**
+       * The refusal's sentence. Like `hint`, it is present only below feature level 5. At higher levels
+       * `api/http/refusal-sentences.ts` supplies the sentence.
+       */
       readonly message?: string;
       readonly hint?: string | null;
     };
 
-/** The running operation that is in the way, with the name of its member. */
+/** The running operation that blocks a command, with the name of its member. */
 export interface Holder {
   readonly id: string;
   readonly kind: OperationKind;
   readonly member: string;
 }
 
-/** Stable, because scripts rely on it. The API's problem documents have the same codes. */
+/**
+ * Why a command was refused. The codes must not change, because scripts rely on them. The API's problem
+ * documents use the same codes.
+ */
 export type RefusalCode =
   | "already-formed"
   | "following"
@@ -597,32 +763,47 @@ export type RefusalCode =
   | "noted-already"
   | "role-certificate-unknown"
   | "too-many-role-certificates"
-  /** A bug: the command failed with an exception. From feature level 5 on; below that, the member stops. */
+  /**
+   * The command's handler threw an exception, which is a bug. The code exists from feature level 5 on. At
+   * lower levels the member stops instead.
+   */
   | "command-failed";
 
-/** An event for people and for `/v1/events`. `event-fields.ts` has the fields of each. */
+/**
+ * An event that is shown to users and served by `/v1/events`. `event-fields.ts` defines the fields of each
+ * event.
+ */
 export interface ClusterEvent {
-  /** A constant name with dots, for instance `primary.appointed`. */
+  /** The event's constant, dotted name, for example `primary.appointed`. */
   readonly name: string;
   readonly atMs: number;
-  /** Only below feature level 5. Otherwise `api/history/event-sentences.ts` has the sentence. */
+  /**
+   * The event's sentence, which is present only below feature level 5. At higher levels
+   * `api/history/event-sentences.ts` supplies the sentence.
+   */
   readonly message?: string;
   readonly fields: Readonly<Record<string, string | number | boolean | null>>;
-  /** This event is an entry of the audit trail, and only shown there. */
+  /** If present, this event is an entry of the audit trail, and is shown only there. */
   readonly audit?: AuditedChange;
 }
 
-/** A change for the audit trail. The event has its time and author. */
+/** A change in the audit trail. Its time and its author are in the enclosing event. */
 export interface AuditedChange extends Omit<RequestOrigin, "callerName"> {
   readonly kind: Change["kind"];
-  /** The name of the token at that time, or the name from the identity provider. Null: there was none. */
+  /**
+   * The name that the author's token had at the time, or the author's name according to the identity
+   * provider. Null if there was neither.
+   */
   readonly byName: string | null;
   readonly values: readonly AuditedValue[];
-  /** How many more values changed. */
+  /** The number of further changed values that `values` omits. */
   readonly untold: number;
 }
 
-/** A value before and after, as JSON. Null: it did not exist, or no longer exists. Secrets are masked. */
+/**
+ * A value before and after a change, as JSON. `before` is null if the value did not exist, and `after` is
+ * null if it was removed. Secrets are masked.
+ */
 export interface AuditedValue {
   readonly path: string;
   readonly before: string | null;

@@ -1,9 +1,9 @@
-/** A value for libpq's connection string, safely quoted. */
+/** Quotes and escapes a value for a libpq connection string. */
 export function quoteConninfoValue(value: string): string {
   return `'${value.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 }
 
-/** The fields of libpq's `key=value` form. Null: the text has another form. */
+/** Parses a libpq connection string in the `key=value` form. Returns null if the text has another form. */
 export function parseConninfoPairs(text: string): ReadonlyMap<string, string> | null {
   const pairs = [...text.matchAll(/\s*([a-z_]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))\s*/gy)];
   if (pairs.map(([pair]) => pair).join("") !== text) return null;

@@ -3,51 +3,67 @@ import type { ClusterEvent, Command, Outcome } from "./command.ts";
 import type { MemberStatus, Observation } from "./observation.ts";
 import type { ClusterState } from "./state.ts";
 
-/** The Raft worker for the main thread: every answer comes from memory, or is a promise with a deadline. */
+/**
+ * The main thread's interface to the Raft worker thread. Every answer comes from memory, or is a promise with
+ * a deadline.
+ */
 export interface Consensus {
-  /** The cluster state as applied here, and its index. */
+  /** The cluster state as this member has applied it, up to the log entry `appliedIndex`. */
   readonly state: ClusterState;
   readonly appliedIndex: LogIndex;
   readonly raft: RaftStatus;
-  /** By member. On the leader: received statuses. On other members: those that the leader has forwarded, with their age. */
+  /**
+   * The latest status of each member, with its age. The leader receives the statuses directly, and forwards
+   * them to the other members.
+   */
   readonly observations: ReadonlyMap<MemberId, Observation>;
   /**
-   * Called after any change of the above, and after each status of this member. Returns a function that stops the calls.
-   *
-   * @param listener `isNews` is false if only positions and times have moved, or nothing has.
-   * @param hearsMoves it is also called when only another member's positions have moved.
+   * Registers a listener that is called after any change of `state`, `raft` or `observations`, and whenever
+   * this member publishes its status.
+   * @param listener receives `isNews`, which is false if nothing has changed except positions and times.
+   * @param hearsMoves if true, the listener is also called when only another member's positions have changed.
+   * @returns a function that removes the listener.
    */
   onChange(listener: (isNews?: boolean) => void, hearsMoves?: boolean): () => void;
   /**
-   * Has a command committed, whoever leads, and resolves once it was applied *here* too. Repeating a command is harmless. `unknown`
-   * after the deadline: it may still take effect.
+   * Proposes a command to whichever member is the leader, and resolves once the command is committed and
+   * *this member* has applied it. Repeating a command is harmless. After the deadline the result is
+   * `unknown`, and the command may still take effect.
    */
   propose(command: Command, deadlineMs: number): Promise<ProposeResult>;
-  /** Sets this member's status. A changed one goes to the leader at once; of any other the next answered heartbeat tells the age. */
+  /**
+   * Publishes this member's status. A changed status is sent to the leader at once. For an unchanged status,
+   * the next reply to a heartbeat reports only its age.
+   */
   publish(status: MemberStatus): void;
   /**
-   * Calls another member's main thread. Rejects after the deadline. Null: everybody that this member is connected with, also those that it
-   * does not know yet; the first that does what is asked answers.
+   * Calls a method on another member's main thread, and rejects after the deadline. If `to` is null, the call
+   * goes to all connected members, including members that this one does not know yet, and the first
+   * successful answer is returned.
    */
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
-  /** Sets the handler for other members' `call`s. */
+  /** Sets the handler for the calls that other members make with `call`. */
   onCall(handler: (from: MemberId, method: string, payload: unknown) => Promise<unknown>): void;
   /**
-   * Leader only: sets the desired voters and learners. It is tried until it is in effect, another target replaces it, or the leadership
-   * is lost. `raft.configRefusal` says why it is not in effect yet.
+   * Sets the desired voters and learners. Only the leader may call this. The change is retried until it is in
+   * effect, another target replaces it, or the leadership is lost. `raft.configRefusal` gives the reason why
+   * the change is not in effect yet.
    */
   changeConfig(target: ConfigTarget): void;
-  /** Waits until everything that was committed before the call, on any member, is applied here. */
+  /** Waits until this member has applied everything that was committed, on any member, before the call. */
   barrier(deadlineMs: number): Promise<BarrierResult>;
-  /** Writes the cluster state at one index to a file. Rejects if it cannot be written. */
+  /** Writes the cluster state as of one log index to a file. Rejects if the file cannot be written. */
   backup(): Promise<StateBackup>;
-  /** Leader only: transfers the leadership to `to`. */
+  /** Transfers the Raft leadership to the member `to`. Only the leader may call this. */
   transferLeadership(to: MemberId): void;
-  /** Events after `afterId`, oldest first. */
+  /** Returns up to `countMax` stored events that follow the event `afterId`, oldest first. */
   readEvents(afterId: number, countMax: number): Promise<readonly StoredEvent[]>;
-  /** The outcome of the command with this id, if it is among the latest applied ones. Null: unknown. */
+  /**
+   * Returns the outcome of the command with this id, or null if that command is not among the most recently
+   * applied ones.
+   */
   outcomeOf(commandId: string): Promise<Outcome | null>;
-  /** Transfers the leadership if this member has it, and closes sockets and database. */
+  /** Transfers the leadership if this member is the leader, and closes the sockets and the database. */
   close(): Promise<void>;
 }
 
@@ -56,30 +72,45 @@ export interface RaftStatus {
   readonly term: Term;
   readonly leaderId: MemberId | null;
   /**
-   * By the main thread's monotonic clock. Null: this member does not lead. A new leader that has not committed an entry of its own term
-   * has `isReady` false, and must not decide.
+   * When this member became the leader, by the main thread's monotonic clock. Null if this member is not the
+   * leader.
    */
   readonly leadingSinceMs: number | null;
+  /**
+   * A new leader is not ready until it has committed an entry of its own term, and must make no decisions
+   * before that.
+   */
   readonly isReady: boolean;
   readonly commitIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** Entries up to here were removed from the log. */
+  /** The index up to which entries have been removed from the Raft log. */
   readonly floorIndex: LogIndex;
-  /** The voters of `config`. While it is joint: those of the newer set. */
+  /** The voters of `config`. During a joint configuration, these are the voters of the newer set. */
   readonly voterIds: readonly MemberId[];
   readonly config: GroupConfig;
   readonly isConfigPending: boolean;
-  /** Why the desired configuration is not in effect yet, for people. Null: none is desired, or nothing is in the way. */
+  /**
+   * A text for people that explains why the desired configuration is not in effect yet. Null if no change is
+   * desired, or nothing blocks the change.
+   */
   readonly configRefusal: string | null;
-  /** All members that receive the log from this leader. Empty on other members. */
+  /**
+   * All members that receive the log from this leader. The list is empty if this member is not the leader.
+   */
   readonly followers: readonly FollowerStatus[];
-  /** The hash of the applied state. Equal on all members at the same index. */
+  /** The hash of the applied cluster state, which is equal on all members at the same log index. */
   readonly stateHash: StateHash | null;
-  /** This member's disk is full: it accepts no large proposals, and gives the leadership to a member with room. Absent: it is not. */
+  /**
+   * True if this member's disk is full. The member then accepts no large proposals, and transfers the
+   * leadership to a member with free space.
+   */
   readonly isDiskFull?: boolean;
 }
 
-/** The voters and the learners. It is joint while `outgoing` is not empty: then decisions need a majority of both sets. */
+/**
+ * The voters and learners of the Raft group. While `outgoing` is not empty the configuration is joint, and
+ * decisions need a majority of both `voters` and `outgoing`.
+ */
 export interface GroupConfig {
   readonly voters: readonly MemberId[];
   readonly outgoing: readonly MemberId[];
@@ -88,7 +119,7 @@ export interface GroupConfig {
   readonly learnersNext: readonly MemberId[];
 }
 
-/** A desired configuration. Members in neither list are removed. */
+/** A desired configuration of the Raft group. Members that are in neither list are removed. */
 export interface ConfigTarget {
   readonly voters: readonly MemberId[];
   readonly learners: readonly MemberId[];
@@ -98,24 +129,24 @@ export interface ConfigTarget {
 export interface FollowerStatus {
   readonly id: MemberId;
   readonly matchIndex: LogIndex;
-  /** It has answered within the last election timeout. */
+  /** Whether the follower has answered within the last election timeout. */
   readonly isActive: boolean;
-  /** It lacks no more than what is in flight. */
+  /** Whether the follower lacks at most the entries that are in flight. */
   readonly isCaughtUp: boolean;
 }
 
 export interface StateHash {
   readonly index: LogIndex;
-  /** Hexadecimal. */
+  /** The hash in hexadecimal. */
   readonly hash: string;
 }
 
 export type BarrierResult =
   | { readonly kind: "reached"; readonly index: LogIndex }
-  /** Nobody has answered before the deadline. Asking again is harmless. */
+  /** No member answered before the deadline. Repeating the barrier is harmless. */
   | { readonly kind: "unknown"; readonly reason: string };
 
-/** A consistent copy of the cluster state. The caller deletes the file. */
+/** A file with a consistent copy of the cluster state. The caller must delete the file. */
 export interface StateBackup {
   readonly path: string;
   readonly term: Term;
@@ -124,11 +155,14 @@ export interface StateBackup {
 
 export type ProposeResult =
   | { readonly kind: "applied"; readonly outcome: Outcome }
-  /** Nothing has happened, and nothing will: there was no leader. */
+  /** There was no leader, so the command has not taken effect and never will. */
   | { readonly kind: "not-proposed"; readonly reason: string }
-  /** Nothing has happened: too many others wait. Try again in a moment. */
+  /**
+   * The command was not proposed, because too many other proposals are waiting. The caller can retry in a
+   * moment.
+   */
   | { readonly kind: "overloaded"; readonly reason: string }
-  /** It may have taken effect, or may still do so. */
+  /** The command may have taken effect, or may still do so. */
   | { readonly kind: "unknown"; readonly reason: string };
 
 export interface StoredEvent extends ClusterEvent {

@@ -5,34 +5,44 @@ import { SITE_CHANGES } from "./site/site-changes.ts";
 import type { ClusterState } from "./state.ts";
 
 /**
- * What this binary understands in a log. A release that writes anything new raises it by one; what is new is written only once the
- * cluster has that level (`upgrade.ts`), so that members can be upgraded one after another, and be put back.
+ * The highest feature level that this binary understands in the Raft log. A release that writes anything new
+ * raises the number by one. New content is written only once the cluster has reached its level
+ * (`upgrade.ts`), so that members can be upgraded one after another, and be downgraded again.
  *
- * 4: release 0.2.0, the first.
- * 5: release 0.3.0. Codes instead of sentences in answers, events and the logs of operations; an error in the rules costs one command; names of
- *    standbys that nobody else has; members report new addresses; a PostgreSQL that ran before is taken over; which rules for
- *    connections an `admin` said, and which roles are powerful; members that operators stop; declared replication slots, publications and subscriptions. Below it
- *    everything is written as release 0.2.0 writes it (`release-0-2-0`).
- * 6: release 0.4.0, and all that is new in it. Below it everything is written and answered as release 0.3.0 does it.
- * 7: release 0.5.0, and all that is new in it. Below it everything is written and answered as release 0.4.0 does it.
- * 8: release 0.6.0, and all that is new in it. Below it everything is written and answered as release 0.5.0 does it.
+ * - Level 4 is release 0.2.0, the first release.
+ * - Level 5 is release 0.3.0. Answers, events and the logs of operations have codes instead of sentences. An
+ *   error in the rules that apply commands fails only one command. Standbys have names that no other client
+ *   uses. Members report their new addresses. An existing PostgreSQL can be adopted. The state records which
+ *   `pg_hba.conf` rules an `admin` has set, and which roles are privileged. Operators can stop members, and
+ *   declare replication slots, publications and subscriptions. Below level 5, everything is written as
+ *   release 0.2.0 writes it (`release-0-2-0`).
+ * - Level 6 is release 0.4.0, with all its new features. Below level 6, members write and answer as release
+ *   0.3.0 does.
+ * - Level 7 is release 0.5.0, with all its new features. Below level 7, members write and answer as release
+ *   0.4.0 does.
+ * - Level 8 is release 0.6.0, with all its new features. Below level 8, members write and answer as release
+ *   0.5.0 does.
  *
- * A cluster may skip levels, so rules ask whether it has at least a level, never whether it has exactly that one.
+ * A cluster may skip levels, so code must check for at least a level, never for exactly that level.
  */
 export const FEATURE_LEVEL = 8;
 
+/**
+ * A kind of change, a field or a field's value that was added to the Raft log's format at the feature level
+ * `level`.
+ */
 interface Addition {
   readonly kind: Change["kind"];
-  /** Where the new field is in a change of an older kind. Absent: the kind itself is new. */
+  /** The path to the new field within an older kind of change. If absent, the kind itself is new. */
   readonly field?: readonly string[];
-  /** The new value of a field that is older. Absent: the field itself is new. */
+  /** The new value of an older field. If absent, the field itself is new. */
   readonly value?: string;
   readonly level: number;
 }
 
 const CA_FILE = ["databases", "*", "subscriptions", "*", "source", "caFile"];
 
-/** What changes can say since the first release. */
+/** Everything that has been added to the format of changes since the first release. */
 const ADDITIONS: readonly Addition[] = [
   { kind: "move-member", level: 5 },
   { kind: "note-log", level: 5 },
@@ -149,7 +159,11 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "mirror-site", field: ["fromFiles"], level: 8 },
 ];
 
-/** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */
+/**
+ * Checks whether the cluster's feature level guarantees that every member can apply this change. A change
+ * that raises the level itself is not checked here: the leader proposes it only when it knows the levels of
+ * all members.
+ */
 export function isUnderstoodByAll(
   { featureLevel }: Pick<ClusterState, "featureLevel">,
   change: Change,
@@ -162,7 +176,10 @@ export function isUnderstoodByAll(
   );
 }
 
-/** What a field holds, in each entry of the lists on the way there. `*`: under every name. */
+/**
+ * Returns all values at a field path of the change. The path is followed into every entry of a list, and `*`
+ * matches every key of an object.
+ */
 function valuesAt(change: Change, path: readonly string[]): readonly unknown[] {
   return path.reduce<readonly unknown[]>(
     (values, name) =>

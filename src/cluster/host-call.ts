@@ -1,34 +1,45 @@
 /**
- * A call to one host. Any member answers the API, but some answers only one member can give. A subject declares its calls in its
- * `calls.ts`, and `main/member-calls.ts` has their handlers.
+ * A remote call to one member. Every member serves the API, but some answers can come only from one
+ * particular host. Each subject declares its calls in its `calls.ts`, and `main/member-calls.ts` has their
+ * handlers.
  *
- * Members of different releases call each other, so a method, its request and its answer keep their form. A release that does not have a
- * method refuses it: the caller gets that as an error, like any other reason why there is no answer.
+ * Members of different releases call each other, so a method, its request and its answer must keep their
+ * format. A release that lacks a method refuses the call. The caller gets the refusal as an error, like any
+ * other failure to answer.
  */
 export interface HostCall<Method extends string, Request, Answer> {
   readonly method: Method;
   readonly deadlineMs: number;
-  /** Runs on the called member, before the handler. @throws {Error} that says what is wrong. */
+  /**
+   * Parses the request on the called member, before the handler runs.
+   * @throws {Error} that explains what is wrong with the request.
+   */
   readonly request: (sent: unknown) => Request;
-  /** Runs on the calling member. */
+  /** Parses the answer on the calling member. */
   readonly answer: (sent: unknown) => Answer;
-  /** The answer travels as this field of an object. Absent: as it is. */
+  /** If set, the answer is sent wrapped in an object, as the field with this name. */
   readonly answerField?: string;
 }
 
-/** Declares a call. Its types are those that `request` and `answer` return. */
+/**
+ * Declares a host call. The types of its request and its answer are inferred from the parsers `request` and
+ * `answer`.
+ */
 export function hostCall<Method extends string, Request, Answer>(
   call: HostCall<Method, Request, Answer>,
 ): HostCall<Method, Request, Answer> {
   return call;
 }
 
-/** A member of this cluster wrote it, so its form is trusted. The supervisor checks each field that is passed on to it. */
+/**
+ * A parser that checks nothing, because a member of this cluster has written the value. The supervisor checks
+ * each field that is passed on to it.
+ */
 export function trusted<Value>(sent: unknown): Value {
   return sent as Value;
 }
 
-/** For a request without content. */
+/** The parser for a request that has no content. */
 export function nothing(): null {
   return null;
 }

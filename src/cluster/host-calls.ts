@@ -1,4 +1,7 @@
-/** All calls to a host: the exports of each `calls.ts`, which has no others. Only these can be made, and each must have a handler. */
+/**
+ * Lists all host calls, which are the exports of each subject's `calls.ts`. Those files must export nothing
+ * else. Only the listed calls can be made, and each must have a handler.
+ */
 
 import type { MemberId } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
@@ -41,7 +44,10 @@ type CallOf<Method extends HostMethod> = Extract<AnyCall, { readonly method: Met
 export type RequestOf<Method extends HostMethod> = ReturnType<CallOf<Method>["request"]>;
 export type AnswerOf<Method extends HostMethod> = ReturnType<CallOf<Method>["answer"]>;
 
-/** Calls a member, which may be this one. The error says why there is no answer. */
+/**
+ * A function that makes a host call to a member, which may be the calling member itself. The error explains
+ * why there is no answer.
+ */
 export type Ask = <Request, Answer>(
   memberId: MemberId,
   call: HostCall<HostMethod, Request, Answer>,

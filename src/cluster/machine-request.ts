@@ -1,3 +1,7 @@
+/**
+ * Declares the requests with which a member has its supervisor change the local PostgreSQL. References such
+ * as F7 name the invariants in `roadmap/0002-failover.md`.
+ */
 import type { StandbyToBe } from "./adopt/existing-data.ts";
 import { trusted } from "./host-call.ts";
 import {
@@ -30,14 +34,21 @@ import type { BackupToClone } from "./replication/backup-clone.ts";
 import type { InitdbOptions } from "./state.ts";
 
 const HOUR_MS = 3_600_000;
-/** How long a member waits for a stop that the supervisor itself ends when it stands still. */
+/**
+ * How long a member waits for a shutdown that may continue while it makes progress. The limit can be this
+ * long because the supervisor itself aborts a shutdown that makes no progress.
+ */
 export const ADVANCING_MS = 24 * HOUR_MS;
 const RESTART = { epoch, withinMs: whole, whileAdvancing: flag, needsLease: isTrue, fromLsn: optional(lsn) };
 
-/** `lasting`: later forks never push this one out. `whole`: the same, and the request is refused if its first WAL is gone. */
+/**
+ * How carefully the saved copy of diverged WAL is protected. With `lasting`, the copy is never removed to
+ * make way for later ones. `whole` means the same, and the request is also refused if the beginning of the
+ * diverged WAL has already been removed.
+ */
 export type ForkCare = "lasting" | "whole";
 
-/** Unlike `flag`, it lets the sender say `false`. */
+/** Reads a field as `flag` does, but its type lets the sender pass `false`. */
 const mayBeTrue: Reader<boolean | undefined> = flag;
 const forkCare = optional(oneOf<ForkCare>(["lasting", "whole"]));
 const timelines = listOf(object({ timeline: timelineId, epoch }));
@@ -74,31 +85,46 @@ const backupToClone: Reader<BackupToClone> = object({
 });
 
 /**
- * What can be done to one member's PostgreSQL: decided in `decision/`, carried out by the supervisor.
+ * The actions on one member's PostgreSQL. The code in `decision/` chooses them, and the supervisor carries
+ * them out.
  *
- * Each is idempotent; each that could give PostgreSQL a role carries the epoch, and one older than the newest seen (kept on
- * disk) is refused with `stale-epoch`. Each that lets WAL of a reign in carries the reign's `timelines` too, which are kept
- * in the fencing state (`cluster/failover/timelines.ts`).
+ * Every action is idempotent. An action that could give PostgreSQL a role carries the epoch. The supervisor
+ * stores the newest epoch that it has seen on disk, and refuses older ones with `stale-epoch`. An action that
+ * lets in WAL of an epoch also carries that epoch's `timelines`, which the supervisor stores in the fencing
+ * state (`cluster/failover/timelines.ts`).
  */
 export const MACHINE_MESSAGES = {
-  /** Refused (`not-empty`) unless the data directory is absent or empty. Data checksums are on. */
+  /**
+   * Runs `initdb`, with data checksums enabled. The request is refused (`not-empty`) unless the data
+   * directory is absent or empty.
+   */
   initdb: message({ request: { clusterId, options: initdbOptions }, deadlineMs: HOUR_MS, lane: "queue" }),
-  /** Makes the data of a PostgreSQL that ran here before the cluster's, and stops that server. Refused where it cannot be one. */
+  /**
+   * Adopts the data of a PostgreSQL that already ran on this host, and stops that server. The request is
+   * refused if the data cannot become the cluster's.
+   */
   "take-over": message({
     request: {
       clusterId,
-      /** The parameters that the spec has for the whole cluster. */
+      /** The names of the parameters that the spec sets for the whole cluster. */
       inSpec: defaulted(texts, []),
-      /** It follows the primary of a reign as it is. Absent: it becomes the first primary. */
+      /**
+       * If set, the server becomes a standby of this epoch's primary with its existing data. If absent, the
+       * server becomes the first primary.
+       */
       asStandby: optional(standbyToBe),
     },
     deadlineMs: HOUR_MS,
     lane: "queue",
   }),
   /**
-   * `pg_basebackup` from `source`. Refused (`not-empty`) where data stands, unless `replace` says why it may go (F7): then
-   * the copy is made beside it, the old directory is moved aside and kept until the new one streams (`discard-aside`). A standby that
-   * runs there is ended once the copy is known to begin. (A supervisor of an older release refuses (`running`) until it was stopped.)
+   * Runs `pg_basebackup` from `source`. If the data directory has data, the request is refused (`not-empty`)
+   * unless `replace` gives the reason why that data may be discarded (invariant F7).
+   *
+   * With `replace`, the copy is made next to the old directory. The old directory is then moved aside, and
+   * retained until the new one streams (`discard-aside`). A standby that runs on the old data is stopped once
+   * the copy is known to start. A supervisor of an older release instead refuses the request (`running`)
+   * until the standby has been stopped.
    */
   clone: message({
     request: {
@@ -108,36 +134,48 @@ export const MACHINE_MESSAGES = {
       source: upstream,
       replace: nullable(text),
       /**
-       * Without room for both, what stands there may be removed before the copy is made: no rule of the reign names this member, so
-       * nothing that was acknowledged rests on it.
+       * If true, the old data may be removed before the copy is made when the disk has no space for both.
+       * That is safe because the member is in none of the epoch's sets of synchronous standbys, so no
+       * acknowledged commit depends on its data.
        */
       mayRemoveFirst: mayBeTrue,
-      /** The WAL from here on is copied aside first, as for a rewind. Absent: none is. */
+      /** If set, the diverged WAL from this position on is saved first, as before a rewind. */
       fork: optional(position),
       forkCare,
-      /** The directory that the Raft log has noted for this member: the copy takes its place. Absent: none. */
+      /**
+       * The id of the data directory that the Raft log has recorded for this member, and that the copy
+       * replaces. Absent if none is recorded.
+       */
       formerDataId: optional(text),
-      /** The copy is of this major, and the present data of another. Refused (`program-failed`) unless it starts with `newParameters`. */
+      /**
+       * The major version of the copy, if the present data has another one. The request is refused
+       * (`program-failed`) unless that major version can start with `newParameters`.
+       */
       newMajor: optional(whole),
       newParameters: optional(parameters),
-      /** The directory of that major's archive, which is made. Absent: the archive stays. */
+      /**
+       * The WAL archive directory to create for the new major version. If absent, the archive does not
+       * change.
+       */
       newArchive: optional(text),
-      /** In bytes a second. Absent: as fast as it can. */
+      /** The maximum transfer rate in bytes per second. If absent, the rate is unlimited. */
       rateMax: optional(whole),
       /**
-       * The copy is this backup with the archive's WAL, and only the rest comes from `source`, the primary. Refused (`program-failed`) if
-       * it is of no use. Absent: all comes from `source`.
+       * If set, the copy is restored from this backup and the archived WAL, and only the remaining WAL comes
+       * from `source`, which is the primary. The request is refused (`program-failed`) if the backup is
+       * unusable. If absent, everything is copied from `source`.
        */
       backup: optional(backupToClone),
-      /** For people: why there is no `backup`, although one is wanted. */
+      /** A text for people that explains why `backup` is absent although a clone from a backup was wanted. */
       whyNoBackup: unread<string>,
     },
     deadlineMs: 24 * HOUR_MS,
     lane: "queue",
   }),
   /**
-   * Copies the WAL from `forkLsn` on aside, then `pg_rewind`. PostgreSQL must be stopped. On failure the directory is
-   * marked: a look says `needsClone`, and only a clone with `replace` mends it.
+   * Saves the diverged WAL from `forkLsn` on, and then runs `pg_rewind`. PostgreSQL must be stopped. After a
+   * failure the supervisor reports `needsClone` for the data directory, and only a clone with `replace`
+   * repairs it.
    */
   rewind: message({
     request: { epoch, timelines, source: upstream, forkTimeline: timelineId, forkLsn: lsn, forkCare },
@@ -145,9 +183,10 @@ export const MACHINE_MESSAGES = {
     lane: "queue",
   }),
   /**
-   * Brings WAL of this reign's history, which the primary no longer has, from the archive: from the first segment that the member lacks
-   * to the first that the primary has. Then a standby that runs is stopped, and the files are put in place. Refused (`pledged`) after a
-   * pledge; any other refusal means that only a clone helps.
+   * Fetches WAL of this epoch's history from the archive, because the primary has removed it. The range goes
+   * from the first segment that the member lacks to the first segment that the primary has. Then the
+   * supervisor stops the standby if it runs, and installs the files. After a pledge the request is refused
+   * with `pledged`. Any other refusal means that only a clone helps.
    */
   "fetch-wal": message({
     request: { epoch, restoreCommand: text, timeline: timelineId, ancestors, fromLsn: lsn, toLsn: lsn },
@@ -155,12 +194,18 @@ export const MACHINE_MESSAGES = {
     lane: "queue",
   }),
   /**
-   * Writes our configuration aside, syncs, renames. Refused (`pledged`) if it would receive under a pledged epoch. With `needsLease` a
-   * primary is to acknowledge alone from now on: refused (`no-lease`) unless a lease of this epoch stands.
+   * Writes guacamole's configuration files to temporary names, syncs them and renames them. The request is
+   * refused (`pledged`) if the settings would make PostgreSQL receive WAL of a pledged epoch. `needsLease`
+   * means that a primary is to acknowledge commits without standbys from now on, so the request is refused
+   * (`no-lease`) unless the supervisor holds a valid lease for this epoch.
    *
-   * `reloads` and `promotes` are the requests that come next, which saves a failover their ways. The answer has `wentOn` if they are done, too:
-   * releases before 0.5.0 ignore them. `fork` is where this epoch's history leaves the standby's timeline: a torn record there is ended
-   * before the standby follows. Releases before 0.6.0 ignore it.
+   * `reloads` and `promotes` bundle the `reload` and `promote` requests that would follow, which saves round
+   * trips during a failover. The answer has `wentOn` if the supervisor has carried them out too. Releases
+   * before 0.5.0 ignore both fields.
+   *
+   * `fork` is the position at which this epoch's history leaves the standby's timeline. The supervisor
+   * terminates a torn WAL record there before the standby follows the new primary. Releases before 0.6.0
+   * ignore `fork`.
    */
   configure: message({
     request: {
@@ -175,12 +220,18 @@ export const MACHINE_MESSAGES = {
     answer: trusted<{ readonly wentOn?: true }>,
     deadlineMs: 10_000,
   }),
-  /** Starts the postmaster, as a standby. Resolves once the process runs, not when it is ready. */
+  /**
+   * Starts PostgreSQL as a standby. The answer comes once the postmaster process runs, which may be before
+   * the server is ready.
+   */
   start: message({ request: { epoch, dropsLogicalSlots: flag }, deadlineMs: 10_000, lane: "queue" }),
   /**
-   * Ends the primary of `epoch` cleanly and starts it again as the primary of that very reign. Refused, and left to be a
-   * standby that waits to be appointed, where it did not end cleanly in `withinMs`, or its reign was pledged away meanwhile.
-   * `whileAdvancing`: as of a stop. With `fromLsn` it has ended already, and is started only if that is its shutdown checkpoint.
+   * Shuts down the primary of `epoch` cleanly, and starts it again as the primary of the same epoch. The
+   * request is refused if the server does not shut down cleanly within `withinMs`, or if the supervisor
+   * pledges for the epoch meanwhile. The server can then only start as a standby, and wait to be appointed.
+   *
+   * With `whileAdvancing`, `withinMs` counts from the shutdown's last progress, as for a stop. With
+   * `fromLsn`, the server has already shut down, and is started only if `fromLsn` is its shutdown checkpoint.
    */
   "restart-in-place": message({
     request: RESTART,
@@ -189,23 +240,35 @@ export const MACHINE_MESSAGES = {
   }),
   reload: message({ deadlineMs: 10_000 }),
   /**
-   * `promote` file + SIGUSR1. Resolves once signalled. With `needsLease` it is refused (`no-lease`) unless a lease of this epoch stands.
-   * The new timeline gets a higher number than `takenTimeline`; without that, the next.
+   * Promotes the standby by creating the `promote` file and sending SIGUSR1, and answers once the signal is
+   * sent. With `needsLease`, the request is refused (`no-lease`) unless the supervisor holds a valid lease
+   * for this epoch. The new timeline gets a number above `takenTimeline`, or the next number if that field is
+   * absent.
    */
   promote: message({
     request: { epoch, timelines, ...PROMOTION },
     deadlineMs: 10_000,
   }),
-  /** PostgreSQL may reign under `epoch` without a lease from now on: commits are guarded by standbys again. */
+  /**
+   * Lets PostgreSQL run as the primary of `epoch` without a lease from now on, because synchronous standbys
+   * protect its commits again.
+   */
   "release-lease": message({ request: { epoch }, deadlineMs: 10_000 }),
   /**
-   * Pledges, durably and before answering, to receive no WAL under `epoch` or an older one: writes the pledge, takes
-   * the upstream's key and address away, reloads, ends the WAL receiver.
+   * Pledges to receive no more WAL of `epoch` or an older epoch. The pledge is durable before the supervisor
+   * answers. The supervisor writes the pledge, removes the key and the address for the upstream, reloads
+   * PostgreSQL, and terminates the WAL receiver.
    */
   pledge: message({ request: { epoch }, deadlineMs: 10_000 }),
-  /** Writes the history files of this epoch's primary that are missing. Releases before 0.6.0 never report that any is. */
+  /**
+   * Writes the timeline history files that this epoch's primary is missing. Releases before 0.6.0 never
+   * report such a file as missing.
+   */
   "write-history": message({ request: { epoch, timeline: timelineId, ancestors }, deadlineMs: 10_000 }),
-  /** The new data directory streams: what was kept aside may go. */
+  /**
+   * Deletes the old data directory that a clone has moved aside. The member requests this once the new data
+   * directory streams.
+   */
   "discard-aside": message({ deadlineMs: 10_000, lane: "queue" }),
 };
 

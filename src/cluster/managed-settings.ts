@@ -2,22 +2,31 @@ import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Parameters } from "./parameters/parameters.ts";
 import type { SourceLogin } from "./site/following.ts";
 
-/** Begins the `application_name` of a member's connections to a server that is no member. */
+/** The prefix of the `application_name` with which a member connects to a server outside its cluster. */
 export const SITE_NAME_PREFIX = "guacamole-site:";
 
-/** The PostgreSQL to stream from. */
+/** The PostgreSQL server from which a standby streams. */
 export interface Upstream {
   readonly host: string;
   readonly port: number;
-  /** Connections go to these IP addresses, and `host` is not looked up. Absent: it is, as by supervisors before 0.6.0. */
+  /**
+   * If set, connections go to these IP addresses, and `host` is not resolved. If absent, `host` is resolved,
+   * as it always is under supervisors before 0.6.0.
+   */
   readonly addresses?: readonly string[];
-  /** As in `Member`. */
+  /** True if the upstream server asks members for their password (see `Member.asksPassword`). */
   readonly asksPassword?: true;
-  /** It is no member. `name`: the `application_name`, which no member of any cluster has. */
+  /**
+   * The login for an upstream that is not a member of this cluster. `name` is the `application_name`, which
+   * differs from that of every member of any cluster.
+   */
   readonly outside?: SourceLogin & { readonly name: string };
 }
 
-/** The same server at these addresses. Without any, its name is looked up. */
+/**
+ * Returns the upstream with these IP addresses in place of its present ones. Without addresses, its host name
+ * will be resolved.
+ */
 export function atAddresses(
   { addresses: _former, ...upstream }: Upstream,
   addresses: readonly string[] | undefined,
@@ -25,82 +34,118 @@ export function atAddresses(
   return addresses === undefined ? upstream : { ...upstream, addresses };
 }
 
-/** Lines of `pg_hba.conf` and `pg_ident.conf` after guacamole's own. */
+/** The lines of `pg_hba.conf` and `pg_ident.conf` that follow guacamole's built-in lines. */
 export interface AccessLines {
-  /** Identifies the operators' settings (`AccessSpec`). */
+  /** The revision of the operators' access settings (`AccessSpec`) from which these lines were made. */
   readonly revision: number;
   readonly hba: readonly string[];
   readonly identMaps: readonly string[];
 }
 
-/** A standby that replays WAL late (`delays.ts`). */
+/** The settings of a delayed standby, which replays WAL late (`delays.ts`). */
 export interface LateReplay {
+  /** The replay delay in milliseconds. */
   readonly ms: number;
-  /** It brings WAL from the archive. Absent: there is only `upstream`. */
+  /**
+   * The `restore_command` with which the standby fetches WAL from the archive. If absent, WAL comes only from
+   * `upstream`.
+   */
   readonly restoreCommand?: string;
-  /** Replay ends at this time, and the server stays there. Absent: it goes on. */
+  /** The point in time at which replay stops and the server stays. If absent, replay continues. */
   readonly untilMs?: number;
   /**
-   * An operator has chosen a moment. With `untilMs` the supervisor reads the WAL first, and stops before the locks and drops of open
-   * transactions. Without, a server that it starts replays nothing new. It is no part of the settings' hash, and supervisors before 0.5.0
-   * ignore it.
+   * Set if an operator has chosen a point in time for this standby. With `untilMs`, the supervisor reads
+   * ahead in the WAL, and stops replay before the locks and drops of transactions that are open at that time.
+   * Without `untilMs`, a server that the supervisor starts replays nothing new. This field is not part of the
+   * settings' hash, and supervisors before 0.5.0 ignore it.
    */
   readonly ahead?: {
-    /** The cluster's, also while the server's own is one that fails. */
+    /**
+     * The cluster's `restore_command`, with which the supervisor reads ahead. It is the real command even
+     * while the server is configured with one that fails.
+     */
     readonly restoreCommand: string;
-    /** The operator has moved on from a stop before this transaction. */
+    /**
+     * The id of a transaction before which replay had stopped. The operator has since chosen a later time, so
+     * replay may pass this transaction.
+     */
     readonly passesXid?: number;
   };
 }
 
-/** Has PostgreSQL copy logical replication slots to standbys (`logical-slots.ts`). */
+/**
+ * The settings that make PostgreSQL synchronize logical replication slots to standbys (`logical-slots.ts`).
+ */
 export interface LogicalSettings {
-  /** The physical slot through which this server receives WAL. Null: it does without. */
+  /**
+   * The physical replication slot through which this server receives WAL. Null if the server uses no slot.
+   */
   readonly slotName: string | null;
-  /** Slots of the standbys that must have a change before a consumer gets it. */
+  /**
+   * The value of `synchronized_standby_slots`: the slots of the standbys that must have a change before a
+   * logical consumer receives it.
+   */
   readonly awaitedSlots: readonly string[];
 }
 
-/** All settings of PostgreSQL that guacamole owns. `postgres/parameters/render-config.ts` writes them into files. */
+/**
+ * All PostgreSQL settings that guacamole manages. `postgres/parameters/render-config.ts` renders them into
+ * configuration files.
+ */
 export interface ManagedSettings {
-  /** `application_name` of the WAL receiver, and `cluster_name`. */
+  /** The name that is used as the WAL receiver's `application_name` and as `cluster_name`. */
   readonly memberName: string;
   readonly clusterId: ClusterId;
   readonly listenAddresses: string;
   readonly port: number;
   readonly socketDirectory: string;
-  /** Where to stream from. Null: nowhere. */
+  /** The server to stream WAL from. Null if this server does not stream. */
   readonly upstream: Upstream | null;
-  /** For `synchronous_standby_names`. Null: empty. */
+  /**
+   * The value of `synchronous_standby_names`: a commit waits for any `k` of `names`. If null, the setting is
+   * empty.
+   */
   readonly synchronousStandbyNames: { readonly k: number; readonly names: readonly string[] } | null;
-  /** The operators' parameters. Absent: none. */
+  /** The PostgreSQL parameters that operators have set. Absent if there are none. */
   readonly parameters?: Parameters;
-  /** ALTER SYSTEM may override those parameters. Absent: it may not. */
+  /** True if ALTER SYSTEM may override the values in `parameters`. */
   readonly toleratesAlterSystem?: true;
-  /** Whose certificates let replication in, sorted. Absent: every certificate of a member, as in release 0.2.0. */
+  /**
+   * The members whose certificates are accepted for replication connections, sorted. If absent, every member
+   * certificate is accepted, as in release 0.2.0.
+   */
   readonly memberIds?: readonly MemberId[];
-  /** As in `Member`. Then `memberIds` has no effect. */
+  /**
+   * True if this server asks members for their password (see `Member.asksPassword`). `memberIds` then has no
+   * effect.
+   */
   readonly asksPassword?: true;
-  /** The cluster has poolers, whose role has rules of its own. */
+  /** True if the cluster has poolers, whose role gets its own access rules. */
   readonly admitsPoolers?: true;
-  /** The cluster has a link to another site, whose role has rules of its own. */
+  /** True if the cluster has a link to another site, whose role gets its own access rules. */
   readonly admitsLink?: true;
-  /** No worker of a subscription can start (`postgres/replication/hold-workers.ts`). */
+  /** If true, no subscription worker can start (`postgres/replication/hold-workers.ts`). */
   readonly holdsWorkers?: true;
-  /** Who may connect besides members. Absent: applications by password. */
+  /** The access rules for clients other than members. If absent, applications log in with a password. */
   readonly access?: AccessLines;
-  /** Absent: WAL is replayed at once. */
+  /** The settings of a delayed standby. If absent, WAL is replayed at once. */
   readonly late?: LateReplay;
-  /** Absent: logical slots stay on the server where they were created. */
+  /**
+   * The settings for synchronizing logical slots to standbys. If absent, logical slots exist only on the
+   * server where they were created.
+   */
   readonly logical?: LogicalSettings;
 }
 
-/** Whether a server with these settings gets more WAL than it has. */
+/** Checks whether a server with these settings receives new WAL, from an upstream or from the archive. */
 export function receivesWal({ upstream, late }: ManagedSettings): boolean {
   return upstream !== null || late?.restoreCommand !== undefined;
 }
 
-/** The same for a server that must get no more WAL. */
+/**
+ * Returns the settings without the upstream, its slot and the `restore_command`, for a server that must
+ * receive no more WAL.
+ */
 export function withoutSources({ late, logical, ...settings }: ManagedSettings): ManagedSettings {
   const { restoreCommand: _restoreCommand, ...delay } = late ?? { ms: 0 };
   return {
@@ -111,5 +156,5 @@ export function withoutSources({ late, logical, ...settings }: ManagedSettings):
   };
 }
 
-/** Where a server listens. It changes only with a restart. */
+/** The addresses, port and socket directory on which a server listens. They change only with a restart. */
 export type ServerPlace = Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;

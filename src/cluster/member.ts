@@ -1,79 +1,117 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { EpochPosition } from "./failover/timelines.ts";
 
-/** Each as host:port. */
+/** The addresses at which a member is reached, each as host:port. */
 export interface MemberAddresses {
-  /** Of the HTTP API, for other members and people. */
+  /** The address of the HTTP API, which other members and people use. */
   readonly apiAddress: string;
-  /** Of the connections between members. */
+  /** The address for the connections between members. */
   readonly peerAddress: string;
-  /** Of PostgreSQL, for other members. */
+  /** The address at which other members reach this member's PostgreSQL. */
   readonly postgresAddress: string;
 }
 
-/** A member in the cluster state: `data` has a PostgreSQL, a `witness` only votes. */
+/**
+ * A member as recorded in the cluster state. A member of the kind `data` has a PostgreSQL, and a `witness`
+ * only votes.
+ */
 export interface Member extends MemberAddresses {
   readonly id: MemberId;
-  /** Unique in the cluster. It is also the `application_name`, unless `standbyName` is set. */
+  /**
+   * The member's name, which is unique in the cluster. Its `application_name` is based on this name, unless
+   * `standbyName` is set.
+   */
   readonly name: string;
   /**
-   * `application_name`, if it is not `name`. The primary counts acknowledgements only by this name. So the name of an earlier member is
-   * never used again: that member's PostgreSQL may still run somewhere.
+   * The name for the member's `application_name`, if that differs from `name`. The primary identifies
+   * acknowledgements only by `application_name`. So the name of a former member is never used again, because
+   * that member's PostgreSQL may still run somewhere.
    */
   readonly standbyName?: string;
   readonly kind: "data" | "witness";
   readonly tags: MemberTags;
   /**
-   * What this member's data directory should contain. `none`: it never had this cluster's data, or an operation will build it again;
-   * only then may a clone create it. `ready`: it has streamed; if the data is missing now, something is wrong with the host, and the
-   * directory must not be created again (F7). `replace`: an operation will clone it again although there may be data.
+   * What this member's data directory should contain.
+   *
+   * - `none`: The member never had this cluster's data, or an operation will rebuild the data. Only then may
+   *   a clone create the directory.
+   * - `ready`: The member has streamed. If its data is missing now, something is wrong with the host, and the
+   *   directory must not be created again (invariant F7 in `roadmap/0002-failover.md`).
+   * - `replace`: An operation will clone the member again, even if it has data.
    */
   readonly data: "none" | "ready" | "replace";
-  /** With `replace`: the data directory that is to go. Absent: it was not known. */
+  /**
+   * While `data` is `replace`, the id of the data directory that is to be discarded. Absent if the id was not
+   * known.
+   */
   readonly givenUpDataId?: string;
-  /** With `replace`: the operator's choice for this clone. Absent: as the spec says. */
+  /**
+   * While `data` is `replace`, the source that the operator chose for this clone. If absent, the spec
+   * decides.
+   */
   readonly cloneFrom?: CloneFrom;
-  /** The operator's setting for its vote. Absent: `auto`. */
+  /** The operator's preference for whether this member votes. The default is `auto`. */
   readonly voting?: VotingChoice;
   /**
-   * The end of the log on its disk, as it was noted last. A host that comes back with less is a copy, or was set back to a snapshot.
-   * Absent: unknown.
+   * The last recorded end of the Raft log on this member's disk. A host that comes back with a shorter log is
+   * a copy, or was restored from a snapshot. Absent if unknown.
    */
   readonly logIndex?: LogIndex;
-  /** When that was noted, by the leader's wall clock. Absent: never. */
+  /** When `logIndex` was recorded, by the leader's wall clock. Absent if it never was. */
   readonly logNotedAtMs?: number;
-  /** Its data, as it was noted last (`known-data.ts`). Absent: never, or an operator has chosen other data since. */
+  /**
+   * The member's data directory and WAL position as last recorded (`known-data.ts`). Absent if they were
+   * never recorded, or if an operator has chosen other data since.
+   */
   readonly noted?: DataNote;
-  /** The member is being removed, and belongs to no desired cohort or configuration any more. Absent: it stays. */
+  /**
+   * True if the member is being removed. It then belongs neither to the desired synchronous standbys nor to
+   * the desired Raft configuration.
+   */
   readonly isLeaving?: boolean;
-  /** Its PostgreSQL asks members for their password, because its host has certificates of the owner's (`own-tls.ts`). Absent: it does not. */
+  /**
+   * True if this member's PostgreSQL asks other members for their password, because its host uses
+   * certificates that the user has supplied (`own-tls.ts`).
+   */
   readonly asksPassword?: true;
-  /** Only beside `asksPassword`, and while the cluster has poolers. Absent: they cannot verify its PostgreSQL. */
+  /**
+   * What poolers need to verify the certificate of this member's PostgreSQL. It is set only together with
+   * `asksPassword`, and while the cluster has poolers. If it is absent in that case, poolers cannot verify
+   * the server.
+   */
   readonly shows?: ShownTrust;
-  /** Its host's file has `[pooler]`. Absent: it has not. */
+  /** True if the host's configuration file has a `[pooler]` section. */
   readonly hasPooler?: true;
-  /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
+  /**
+   * Set if an operator has stopped this member's PostgreSQL, which stays stopped until an operator starts it.
+   */
   readonly stopped?: StoppedMember;
-  /** Its PostgreSQL has found a damaged page (`status/damage.ts`). Absent: it has found none in its present data. */
+  /** Set if this member's PostgreSQL has found a damaged page in its present data (`status/damage.ts`). */
   readonly damage?: Damage;
 }
 
 /** A page that PostgreSQL has read with a wrong checksum. */
 export interface ChecksumFailure {
-  /** Null: the page is in a catalog that all databases share. */
+  /** The database that contains the page. Null if the page is in a shared catalog. */
   readonly database: string | null;
-  /** By the wall clock of that host. */
+  /** The time of the failure, by the wall clock of the host on which it happened. */
   readonly atMs: number;
 }
 
 export interface Damage extends ChecksumFailure {
-  /** Names the data directory with the page. Empty: its supervisor is of a release without such ids. */
+  /**
+   * The id of the data directory that contains the page. Empty if the member's supervisor is of a release
+   * without such ids.
+   */
   readonly dataId: string;
-  /** Somebody has confirmed the failures up to this time. Absent: the damage is a warning. */
+  /**
+   * The time up to which an operator has confirmed the checksum failures. If absent, the damage raises a
+   * warning.
+   */
   readonly confirmedUntilMs?: number;
 }
 
-/** The member's damage, unless somebody has confirmed it. */
+/** Returns the member's damaged page, or null if there is none or an operator has confirmed it. */
 export function openDamageOf({ damage }: Member): Damage | null {
   return damage === undefined || damage.confirmedUntilMs !== undefined ? null : damage;
 }
@@ -82,53 +120,81 @@ export function wordDamage({ database }: ChecksumFailure): string {
   return `a damaged page in ${database === null ? "a shared catalog" : `the database ${database}`}`;
 }
 
-/** What a clone is made from. `primary` includes a standby with the tag `clone-source`. */
+/** The source of a clone. `primary` also covers a standby with the tag `clone-source`. */
 export type CloneFrom = "backup" | "primary";
 
-/** A data directory, and the end of a record that it had on its disk. */
+/**
+ * A member's data as recorded in the Raft log: the id of the data directory, and the end of a WAL record that
+ * was on its disk.
+ */
 export interface DataNote {
   readonly dataId: string;
   readonly position: EpochPosition;
-  /** As in `Presence`. Absent: not known. */
+  /**
+   * When the supervisor last saw the data volume, by the host's wall clock (see `Presence`). Absent if
+   * unknown.
+   */
   readonly seenAtMs?: number;
 }
 
-/** The member after an operator has decided that its present data counts, whatever it had before. */
+/**
+ * Returns the member without its recorded data. This applies after an operator has decided to trust the
+ * member's present data, whatever it had before.
+ */
 export function withoutNote({ noted: _noted, ...member }: Member): Member {
   return member;
 }
 
+/** Who stopped a member's PostgreSQL, when, and why. */
 export interface StoppedMember {
   readonly by: string;
   readonly atMs: number;
-  /** Absent: none was given. */
+  /** The operator's reason for the stop. Absent if none was given. */
   readonly reason?: string;
-  /** The whole host is under maintenance, so another member leads the Raft group, and votes if it can. Absent: only PostgreSQL is stopped. */
+  /**
+   * True if the whole host is under maintenance. Another member then leads the Raft group and, if possible,
+   * votes in this member's stead. If absent, only PostgreSQL is stopped.
+   */
   readonly isHostAway?: true;
 }
 
-/** Whether its PostgreSQL should run: the member is neither being removed nor stopped by an operator. */
+/**
+ * Checks whether the member's PostgreSQL should run, which requires that the member is neither being removed
+ * nor stopped by an operator.
+ */
 export function shouldRun({ isLeaving, stopped }: Member): boolean {
   return isLeaving !== true && stopped === undefined;
 }
 
-/** `auto`: it votes if that makes the group safer. `voter` and `learner` are preferences. */
+/**
+ * Whether a member should vote in Raft. With `auto`, the member votes if that makes the group safer. `voter`
+ * and `learner` are only preferences.
+ */
 export type VotingChoice = "auto" | "voter" | "learner";
 
 export interface MemberTags {
-  /** Among equally advanced members the one with the highest priority is promoted. Default 0. */
+  /** Among members with equal WAL, the one with the highest priority is promoted. The default is 0. */
   readonly failoverPriority: number;
-  /** It is never promoted. */
+  /** If true, the member is never promoted. */
   readonly isNoFailover: boolean;
-  /** It is never a synchronous standby. Absent: it may be. */
+  /** If true, the member is never a synchronous standby. */
   readonly isNoSync?: boolean;
-  /** Others are cloned from this member instead of the primary. Absent: no. */
+  /** If true, other members are cloned from this member instead of the primary. */
   readonly isCloneSource?: boolean;
-  /** What fails together: a rack, a data centre. An empty text in a change removes it. Absent: unknown. */
+  /**
+   * The member's failure domain, such as a rack or a data centre. A change with an empty string removes the
+   * zone. Absent if unknown.
+   */
   readonly zone?: string;
-  /** Health checks send readers to other standbys, as with the tag in the host's file. Absent: only that file counts. */
+  /**
+   * If true, health checks direct readers to other standbys, as with the same tag in the host's configuration
+   * file. If absent, only that file decides.
+   */
   readonly isNoLoadBalance?: boolean;
-  /** For `?tag_NAME=VALUE`, beside those in the host's file. Absent: none. */
+  /**
+   * User-defined tags for health checks with `?tag_NAME=VALUE`, in addition to the tags in the host's
+   * configuration file.
+   */
   readonly custom?: Readonly<Record<string, string>>;
 }
 
@@ -138,26 +204,32 @@ export interface TagChange {
   readonly tags: Partial<MemberTags>;
 }
 
-/** The member with these tags changed. */
+/** Returns the member with these tags changed. An empty zone removes the zone. */
 export function withTags(member: Member, changed: Partial<MemberTags>): Member {
   const { zone = "", ...others } = { ...member.tags, ...changed };
   return { ...member, tags: zone === "" ? others : { ...others, zone } };
 }
 
-/** Valid names of zones. */
+/** Matches a valid zone name. */
 export const ZONE = /^[A-Za-z0-9._-]{1,60}$/;
 
-/** A tag of the user's own, `NAME=VALUE`, as it stands in a URL. */
+/** Matches a user-defined tag, `NAME=VALUE`, in the form that it has in a URL. */
 export const CUSTOM_TAG = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
 
 export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: false };
 
-/** A major upgrade gives the same files a new id, which begins with this. */
+/**
+ * The prefix of the new id that a major upgrade gives to a data directory, although its files are the same.
+ */
 export const UPGRADED_DATA = "upgraded-";
 
 /**
- * An operator has asked for a new copy, and this is not yet it. Where the ids do not tell, replaced data beside it does; but that may be
- * left from an earlier copy that never streamed.
+ * Checks whether an operator has requested a new clone of the member, and the data directory `dataId` is not
+ * that clone yet.
+ *
+ * If either id is unknown, old data that was moved aside (`hasAside`) is taken as evidence that the clone is
+ * done. That evidence is weaker, because the old data may be left over from an earlier clone that never
+ * streamed.
  */
 export function isToBeReplaced(
   member: Member | undefined,
@@ -170,12 +242,18 @@ export function isToBeReplaced(
   return givenUpDataId === undefined || dataId === undefined ? !hasAside : dataId === givenUpDataId;
 }
 
-/** What verifies each certificate that a member's PostgreSQL shows, or is about to. */
+/**
+ * What a client needs to verify every certificate that a member's PostgreSQL presents, or is about to
+ * present.
+ */
 export interface ShownTrust {
-  /** PEM, besides the cluster's CA. Null: its host has no root that a valid chain leads to. */
+  /**
+   * The root certificates (PEM) that are needed besides the cluster's CA. Null if the host has no root to
+   * which a valid chain leads.
+   */
   readonly roots: readonly string[] | null;
-  /** They name the host of `postgres.advertise`. */
+  /** Whether the certificates name the host of `postgres.advertise`. */
   readonly isNamed: boolean;
-  /** When the first certificate of a chain expires. Null: guacamole renews them. */
+  /** The earliest expiry of a certificate in the chains. Null if guacamole renews the certificates. */
   readonly untilMs: number | null;
 }

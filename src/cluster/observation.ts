@@ -1,3 +1,11 @@
+/**
+ * Defines the status that each member publishes about its host, and the observation in which another member
+ * holds that status.
+ *
+ * Statuses travel between members of different releases, so every field keeps its spelling, and an older
+ * release omits the fields that it does not know. An optional field of the type `true` is absent where it
+ * would be false.
+ */
 import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
@@ -43,8 +51,8 @@ import type { LastingRefusal } from "./status/refusal.ts";
 import type { StartReport } from "./status/start-failure.ts";
 
 /**
- * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to
- * the log, which only contains decisions.
+ * The status that a member reports. It is sent to other members as JSON and held in memory. It is never
+ * written to the Raft log, which contains only decisions.
  */
 export interface MemberStatus
   extends FormersReport,
@@ -54,215 +62,342 @@ export interface MemberStatus
     ListenersReport,
     TrialReport {
   readonly memberId: MemberId;
-  /** Changes with each start of the process, so that an old status can be dropped. */
+  /**
+   * An id that changes with each start of the member process, so that a status from an earlier process can be
+   * dropped.
+   */
   readonly bootId: string;
-  /** Increases with each start of the process. Absent: an older release. */
+  /** A number that increases with each start of the member process. Older releases omit it. */
   readonly life?: number;
-  /** Increases with each status of one process. */
+  /** A number that increases with each status of one member process. */
   readonly sequence: number;
-  /** The log on the member's disk reaches at least this entry. Absent: an older release. */
+  /** An index that the Raft log on the member's disk has reached at least. Older releases omit it. */
   readonly logIndex?: LogIndex;
   readonly postgres: PostgresStatus;
+  /** The supervisor's fencing state, including its pledge. */
   readonly promises: FencingState;
-  /** The data directory was replaced, and the old data is still kept. */
+  /** True if a clone has replaced the data directory, and the old data is still retained. */
   readonly isRebuilt: boolean;
   /**
-   * The data here was restored to an earlier time. It says nothing of what was acknowledged, and counts only if a person accepts the loss of
-   * all that came later. Absent: it was not.
+   * True if this member's data was restored to an earlier time. Such data is no evidence of which commits
+   * were acknowledged, and is used only if an operator accepts the loss of all later commits.
    */
   readonly isRestored?: true;
-  /** The host's own evidence says that this is other data than the member had. Absent: it does not. */
+  /** Set if evidence on the host shows that the data directory does not hold the data that the member had. */
   readonly foundRestore?: FoundRestore;
-  /** Only while PostgreSQL cannot tell where its WAL ends. Absent: it can, or that is not known. */
+  /**
+   * The bounds on the end of the WAL, as read from the WAL files. They are set only while PostgreSQL itself
+   * cannot report where its WAL ends, and may be unknown even then.
+   */
   readonly reach?: Reach;
-  /** Absent: no server was seen yet, or an older release. */
+  /**
+   * When the supervisor has seen a server on the data volume. Absent if no server was seen yet. Older
+   * releases omit it.
+   */
   readonly presence?: Presence;
-  /** Long work that is running on this member. Null: none. */
+  /** The progress of long work that is running on this member, such as a clone. Null if there is none. */
   readonly work: WorkProgress | null;
-  /** Absent: no clone or rewind keeps failing, or an older release. */
+  /** Set if a clone or a rewind keeps failing. Older releases omit it. */
   readonly copyTrouble?: CopyTrouble;
-  /** Of a checkpoint, shutdown, recovery or promotion that takes long. Absent: there is none, or an older release. */
+  /**
+   * The progress of a checkpoint, shutdown, recovery or promotion that takes long. Absent if there is none.
+   * Older releases omit it.
+   */
   readonly headway?: Headway;
-  /** What the member does or waits for, as a code (`decision/reasons.ts`). */
+  /** A code for what the member is doing or waiting for (`decision/reasons.ts`). */
   readonly reason: string;
   readonly detail: string | null;
-  /** On the leader: what it does or waits for, as a code and a sentence. Null on other members. */
+  /**
+   * What the leader is doing or waiting for, as a code and a sentence. Null if this member is not the leader.
+   */
   readonly leading: Leading | null;
-  /** Version of the binary. */
+  /** The version of the guacamole binary. */
   readonly version: string;
-  /** Version and commit of the binary. Absent: an older release. */
+  /** The version and commit of the guacamole binary. Older releases omit it. */
   readonly release?: string;
-  /** The process that runs PostgreSQL, which continues without the member. Absent: none, or unknown. */
+  /**
+   * The status of the supervisor, the process that runs PostgreSQL and continues without the member. Absent
+   * if there is none, or if it is unknown.
+   */
   readonly supervisor?: SupervisorStatus;
   /** The highest feature level that this binary understands. */
   readonly featureLevel?: number;
-  /** When this host first ran a release with that feature level, in milliseconds since 1970. 0: from the start. Absent: release 0.2.0. */
+  /**
+   * When this host first ran a release with its present `featureLevel`, in milliseconds since 1970. The value
+   * is 0 if the host has had that level from the start. Release 0.2.0 omits it.
+   */
   readonly upgradedAtMs?: number;
-  /** The kernel's state of the postmaster process. Null: there is none. Absent: unknown. */
+  /**
+   * The kernel's state of the postmaster process. Null if there is no postmaster, and absent if the state is
+   * unknown.
+   */
   readonly postmasterState?: PostmasterState | null;
-  /** For how long the supervisor or PostgreSQL has not answered the member. Absent: both answer. */
+  /** For how long the supervisor or PostgreSQL has not answered the member. Absent if both answer. */
   readonly unansweredMs?: number;
-  /** The epoch whose lease has run out here, so that the supervisor stopped PostgreSQL. Absent: none has, or an older release. */
+  /**
+   * The epoch whose lease has expired on this host, so that the supervisor stopped PostgreSQL. Absent if no
+   * lease has expired. Older releases omit it.
+   */
   readonly leaseEndedIn?: Epoch;
-  /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
+  /**
+   * For how long the appointed primary has served no clients. Absent if it serves clients, or never did.
+   * Older releases omit it.
+   */
   readonly downMs?: number;
-  /** For how long: this process found PostgreSQL cleanly stopped, or saw the end of its host stop the primary, and has seen no primary run since. Absent: not so, or an older release. */
+  /**
+   * The time since this member process found PostgreSQL cleanly stopped, or saw the shutdown of its host stop
+   * the primary. Absent if neither happened, or if the member has seen a primary run since. Older releases
+   * omit it.
+   */
   readonly afterCleanStopMs?: number;
-  /** What makes new sessions read-only. Absent: nothing does, or that is unknown. */
+  /** The settings that make new sessions read-only. Absent if there are none, or if that is unknown. */
   readonly readOnly?: ReadOnlyDefaults;
-  /** The disks that PostgreSQL uses, as the supervisor reports them. Absent: unknown. */
+  /** The disks that PostgreSQL uses, as the supervisor reports them. Absent if unknown. */
   readonly disks?: readonly DiskStatus[];
-  /** File systems of this host that are full, or nearly so. Absent: there are none, or an older release. */
+  /**
+   * The file systems of this host that are full or nearly full. Absent if there are none. Older releases omit
+   * it.
+   */
   readonly lowDisks?: readonly LowDisk[];
-  /** Test connections and test writes. Absent: there are none now. */
+  /** The results of the member's test connections and test writes. Absent while no tests run. */
   readonly checks?: Checks;
-  /** Whether each database can be used on this host. Absent: none was tried yet, or an older release. */
+  /**
+   * Whether each database can be used on this host. Absent if no database was tested yet. Older releases omit
+   * it.
+   */
   readonly databases?: DatabasesStatus;
-  /** Parameters with a pending restart. Absent: none are known. */
+  /** The parameters with a pending restart. Absent if none are known. */
   readonly pendingRestart?: readonly string[];
-  /** Which settings of the host's file have no effect, and why: each a clause about the member. Absent: all have, or an older release. */
+  /**
+   * The settings in the host's configuration file that have no effect, each as a clause about the member that
+   * gives the reason. Absent if all settings are in effect. Older releases omit it.
+   */
   readonly notInForce?: readonly string[];
-  /** The keys of the host's file whose paths are inside PostgreSQL's data directory. Absent: none. */
+  /**
+   * The keys of the host's configuration file whose paths lie inside PostgreSQL's data directory. Absent if
+   * there are none.
+   */
   readonly keysInData?: readonly string[];
-  /** Where the logs of PostgreSQL and the pooler are. Absent: a witness, or an older release. */
+  /** The directory with the logs of PostgreSQL and the pooler. Witnesses and older releases omit it. */
   readonly stateDirectory?: string;
-  /** Why the member cannot log in to PostgreSQL as superuser. Absent: it can, or that is unknown. */
+  /**
+   * Why the member cannot log in to PostgreSQL as superuser. Absent if the login works, or if that is
+   * unknown.
+   */
   readonly entry?: EntryProblem;
-  /** Unused replication slots that keep WAL: the few with the most WAL. Absent: there are none. */
+  /** The few unused replication slots that retain the most WAL. Absent if no unused slot retains WAL. */
   readonly idleSlots?: readonly IdleSlot[];
-  /** Replication slots that PostgreSQL has invalidated, but for those of members. Absent: there are none, or an older release. */
+  /**
+   * The replication slots that PostgreSQL has invalidated, except the slots of members. Absent if there are
+   * none. Older releases omit it.
+   */
   readonly lostSlots?: readonly NamedSlot[];
-  /** Declared replication slots, and those that are to be dropped. Absent: there are none, or nothing is known of them yet. */
+  /**
+   * The state of the declared replication slots, and of slots that are to be dropped. Absent if there are
+   * none, or if their state is not known yet.
+   */
   readonly slots?: SlotsStatus;
-  /** Logical replication slots, and what keeps them across a failover. Absent: there is no logical replication, or nothing is known of it yet. */
+  /**
+   * The state of logical replication slots, and of the mechanism that preserves them across a failover.
+   * Absent if there is no logical replication, or if its state is not known yet.
+   */
   readonly logical?: LogicalStatus;
-  /** How far the archive has all WAL. Absent: there is no archive, or nothing is known of it yet. */
+  /** How far the WAL archive is complete. Absent if there is no archive, or if its state is not known yet. */
   readonly archive?: ArchiveStatus;
-  /** Of the leader: why old backups or WAL are not removed. Absent: nothing is wrong. */
+  /**
+   * Why old backups or WAL are not being removed. Only the leader reports this, and only if something is
+   * wrong.
+   */
   readonly retention?: readonly RetentionTrouble[];
-  /** The WAL archive refuses files. Absent: it works, or there is none. */
+  /** Set if the WAL archive refuses files. Absent if archiving works, or if there is no archive. */
   readonly archiveFailure?: ArchiveFailure;
-  /** Identifies the running server; each start has a new id. Absent: none runs, or unknown. */
+  /**
+   * An id of the running PostgreSQL server, which changes with each start. Absent if no server runs, or if
+   * that is unknown.
+   */
   readonly instance?: string;
-  /** Limits that standbys share with their primary: the present values, and those after a restart. */
+  /**
+   * The present values of the limits that standbys share with their primary, such as `max_connections`, and
+   * their values after a restart.
+   */
   readonly limits?: ServerLimits;
-  /** The host's own clock at the time of this status. The leader returns it in a lease. Only from a primary with a lease. */
+  /**
+   * The time of this status by the host's clock, which the leader returns when it grants a lease. Only a
+   * primary that uses a lease sends it.
+   */
   readonly leaseStampMs?: number;
-  /** The hook programs of this host. Absent: there are none. */
+  /** The status of this host's hook programs. Absent if the host has none. */
   readonly hooks?: HooksStatus;
-  /** The major version of PostgreSQL. Absent: unknown. */
+  /** The major version of PostgreSQL. Absent if unknown. */
   readonly postgresMajor?: number;
-  /** Its minor version may commit alone just after a start, so a primary with synchronous standbys is not restarted in place. */
+  /**
+   * True if this minor version of PostgreSQL may acknowledge commits without waiting for standbys just after
+   * a start. A primary with synchronous standbys is then not restarted in place.
+   */
   readonly mayStartAlone?: true;
-  /** Its data is damaged, or was removed to make room. `postgres` may still describe what it was. */
+  /**
+   * True if the member needs a clone, because its data is damaged or was removed to free disk space.
+   * `postgres` may still describe the former data.
+   */
   readonly awaitsClone?: true;
-  /** The data beside which a clone is being made. `postgres` is `starting` meanwhile. */
+  /**
+   * The state of the old data directory while a clone is being made next to it. `postgres` is `starting`
+   * meanwhile.
+   */
   readonly besideClone?: PostgresStatus;
-  /** The rules for connections in effect. Absent: only the default rules, as configured. */
+  /**
+   * Which client authentication rules are in effect. Absent if only the default rules are configured and in
+   * effect.
+   */
   readonly access?: AccessStatus;
-  /** Break-glass access on this member. Absent: there is none, and was none lately. */
+  /** The state of break-glass access on this member. Absent if there is none, and was none recently. */
   readonly breakGlass?: BreakGlassStatus;
-  /** The state of declared roles and databases. Only from a primary. */
+  /** The state of the declared roles and databases. Only a primary reports it. */
   readonly declared?: DeclaredStatus;
-  /** What stands in the way of applications although PostgreSQL runs. Absent: nothing is known to. */
+  /** The problems that block applications although PostgreSQL runs. Absent if none are known. */
   readonly obstacles?: Obstacles;
-  /** Only from a primary. Absent: members have enough WAL senders and connections, or an older release. */
+  /**
+   * Set if the primary has too few free WAL senders or connections for the members. Only a primary reports
+   * it, and older releases omit it.
+   */
   readonly crowding?: Crowding;
-  /** Only from a primary: why it may miss a pooled client's failed `DEALLOCATE`. Absent: it does not, or does not look. */
+  /**
+   * Why the member may miss a pooled client's failed `DEALLOCATE` in PostgreSQL's log. Only a primary reports
+   * it. Absent if the member misses none, or does not watch the log.
+   */
   readonly unwatched?: string;
-  /** When this primary last listed its hot blocks, by its wall clock. Absent: it has no list. */
+  /** When this primary last listed its hot blocks, by its wall clock. Absent if it has no such list. */
   readonly hotBlocksAt?: string;
-  /** How much of that list this standby has in memory. Absent: it has no list to read. */
+  /**
+   * How many of the primary's hot blocks this standby has in memory. Absent if the standby has no list of hot
+   * blocks to read.
+   */
   readonly cache?: CacheStatus;
-  /** Side loops that have been failing for a while. Absent: there are none, or an older release. */
+  /** The side loops that have been failing for a while. Absent if there are none. Older releases omit it. */
   readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
-  /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */
+  /** The state of forwarding the audit trail to syslog. Absent if syslog is not configured. */
   readonly syslog?: SyslogStatus;
-  /** Of a cluster that follows. Absent: this member does not look at the source now. */
+  /**
+   * What this member of a standby cluster has observed of the remote primary. Absent if the member is not
+   * probing the remote primary at present.
+   */
   readonly source?: SourceStatus;
-  /** Of the leader of a cluster that is linked to another site. */
+  /** The state of the link to another site. Only the leader of a linked cluster reports it. */
   readonly link?: LinkStatus;
-  /** Of the leader. Absent: no site that was unlinked is known to accept writes. */
+  /**
+   * The formerly linked sites that may still accept writes. Only the leader reports them. Absent if none is
+   * known.
+   */
   readonly rivalSites?: readonly RivalSite[];
-  /** Absent: this host has no part in a major upgrade. */
+  /** This host's progress in a major upgrade. Absent if the host takes part in none. */
   readonly upgrade?: UpgradeReport;
-  /** Absent: the host's file has no `[pooler]`. */
+  /**
+   * The status of this host's PgBouncer. Absent if the host's configuration file has no `[pooler]` section.
+   */
   readonly pooler?: PoolerStatus;
-  /** Absent: its host or pod does not end, or an older release. */
+  /** Set while the member's host or pod is shutting down. Older releases omit it. */
   readonly ending?: EndingStatus;
-  /** Absent: the host's file has no `[kubernetes]`. */
+  /**
+   * The status of the member's Kubernetes pod. Absent if the host's configuration file has no `[kubernetes]`
+   * section.
+   */
   readonly pod?: PodStatus;
-  /** The host's file has this tag. Absent: it has not, or an older release. */
+  /**
+   * True if the host's configuration file has the tag that directs readers to other standbys. Older releases
+   * omit it.
+   */
   readonly isNoLoadBalance?: true;
-  /** When the certificates expire. Absent: an older release. */
+  /** When this member's certificates expire. Older releases omit it. */
   readonly certificates?: CertificatesStatus;
   /**
-   * The newest synchronous standbys that this member knew when it made the status. What the status reports about
-   * `synchronous_standby_names` belongs to them. Absent: there is no primary, or an older release.
+   * The newest set of synchronous standbys that this member knew when it created the status. Whatever the
+   * status reports about `synchronous_standby_names` refers to that set. Absent if there is no primary. Older
+   * releases omit it.
    */
   readonly cohortKnown?: CohortName;
-  /** The newest version of the settings that is completely applied here. Absent: none yet, or an older release. */
+  /**
+   * The newest version of the spec that is completely applied on this member. Absent if none is yet. Older
+   * releases omit it.
+   */
   readonly spec?: SpecInForce;
-  /** The lease under which PostgreSQL may run as primary. Absent or null: none. */
+  /** The lease under which PostgreSQL may run as primary. Absent or null if there is no lease. */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
 }
 
-/** The WAL ends here at the latest, by its files. */
+/** The position at which a member's WAL ends at the latest, according to its WAL files. */
 export interface Reach extends Position {
-  /** It has whole records at least up to here, on that timeline. Absent: the files do not show that. */
+  /**
+   * A position on the same timeline up to which the member certainly has complete WAL records. Absent if the
+   * files do not show one.
+   */
   readonly wholeLsn?: Lsn;
-  /** `pg_resetwal`, or a start by hand with `wal_level = minimal`, has left an end that no standby can reach. Absent: not so. */
+  /**
+   * True if `pg_resetwal`, or a manual start with `wal_level = minimal`, has produced an end of WAL that no
+   * standby can reach.
+   */
   readonly isReset?: true;
 }
 
-/** When a supervisor has seen a server run on this volume, by the host's wall clock. */
+/**
+ * The times at which a supervisor has seen a server run on the data volume, by the host's wall clock. They
+ * help to recognize a volume that was restored from a snapshot.
+ */
 export interface Presence {
   readonly seenAtMs: number;
-  /** Between these times no supervisor did. */
+  /** The periods in which no supervisor saw a server on the volume. */
   readonly gaps: readonly (readonly [fromMs: number, toMs: number])[];
 }
 
-/** PostgreSQL refuses the member's own superuser login. */
+/** Describes why PostgreSQL refuses the member's superuser login. */
 export interface EntryProblem {
-  /** PostgreSQL's message. */
+  /** PostgreSQL's error message. */
   readonly why: string;
-  /** How to repair it. */
+  /** How an operator can repair the login. */
   readonly remedy: string;
 }
 
-/** The WAL file that the archive does not take, and the time of the last success (seconds since 1970; null: never). */
+/**
+ * The WAL file that cannot be archived. `lastTakenAt` is the time of the last successful archiving in seconds
+ * since 1970, or null if there was none.
+ */
 export interface ArchiveFailure {
   readonly wal: string;
   readonly lastTakenAt: number | null;
-  /** It has waited for minutes, and no failure was counted. Absent: an older release. */
+  /**
+   * True if the file has waited for minutes although PostgreSQL has counted no failure. Older releases omit
+   * it.
+   */
   readonly isStalled?: boolean;
 }
 
-/** A replication slot that nothing uses, but that keeps WAL. */
+/** A replication slot that nothing uses, but that retains WAL. */
 export interface IdleSlot extends NamedSlot {
   readonly keptBytes: number;
 }
 
 export interface SupervisorStatus {
-  /** Version and commit of the supervisor's binary, if known. */
+  /** The version and commit of the supervisor's binary, if known. */
   readonly release: string;
   /**
-   * Why a supervisor of another release, or with other settings, is kept, and what to do. Absent: it is as wanted, or is
-   * being replaced.
+   * Why a supervisor of another release, or with other settings, has not been replaced, and what to do about
+   * it. Absent if the supervisor is up to date, or is being replaced.
    */
   readonly whyKept?: string;
 }
 
-/** A version of the settings. */
+/** Identifies the version of the spec that a member has applied. */
 export interface SpecInForce {
   readonly generation: number;
-  /** The checksum of the newest stored version up to this one. Null: none is stored. */
+  /**
+   * The checksum of the newest stored version of the spec, up to `generation`. Null if no version is stored.
+   */
   readonly checksum: string | null;
 }
 
 /**
- * Absent from `MemberStatus` until the running server has reported it. So `pendingRestart` belongs to the same
- * server.
+ * The value of each limit that standbys share with their primary: `running` at present, and `wanted` after a
+ * restart. `MemberStatus` has the limits only once the running server has reported them, which shows that
+ * `pendingRestart` comes from the same server.
  */
 export type ServerLimits = Readonly<
   Record<
@@ -270,109 +405,170 @@ export type ServerLimits = Readonly<
     {
       readonly running: number;
       readonly wanted: number;
-      /** How many a start would have to find room for. Absent or null: none, or not known. */
+      /**
+       * How much of the limit a restarted server would need at once, which is the number of prepared
+       * transactions for `max_prepared_transactions`. Absent or null if nothing is needed, or if that is
+       * unknown.
+       */
       readonly inUse?: number | null;
     }
   >
 >;
 
-/** Revisions are those of `AccessSpec`. Null: the default rules. */
+/**
+ * The client authentication rules on a member. The revisions are those of `AccessSpec`, and null means the
+ * default rules.
+ */
 export interface AccessStatus {
-  /** The rules that PostgreSQL uses. */
+  /** The revision of the rules that PostgreSQL uses. */
   readonly revision: number | null;
-  /** The rules that the member last tried to apply. Absent: an older supervisor. */
+  /** The revision of the rules that the member last tried to apply. Older supervisors omit it. */
   readonly askedRevision?: number | null;
   /** Why the configured rules are not in effect. */
   readonly problem: string | null;
 }
 
-/** How many declared roles and databases differ on this primary, for a revision of the declaration. */
+/**
+ * How many declared roles and databases differ on this primary from one revision of their declaration,
+ * counted by the kind of difference.
+ */
 export interface DeclaredStatus {
   readonly revision: number | null;
   readonly impossible: number;
   readonly drift: number;
   readonly pending: number;
-  /** Subscriptions that a restore has paused and marked in the data, declared or not. Absent: none. */
+  /**
+   * The subscriptions, declared or not, that were paused after a restore and are recorded as paused in the
+   * data. Absent if there are none.
+   */
   readonly pausedSubscriptions?: readonly SubscriptionPlace[];
-  /** At most some. Absent: none. */
+  /** The first few problems with subscriptions. Absent if there are none. */
   readonly subscriptionTroubles?: readonly SubscriptionTrouble[];
-  /** Published tables that refuse UPDATE or DELETE, of the first few databases. Absent: none. */
+  /**
+   * The published tables that refuse UPDATE or DELETE, from the first few databases. Absent if there are
+   * none.
+   */
   readonly refusals?: readonly Refusals[];
 }
 
-/** `stopped`: by SIGSTOP or a debugger. `uninterruptible`: waiting for a disk. */
+/**
+ * The kernel's state of the postmaster. It is `stopped` after a SIGSTOP or under a debugger, and
+ * `uninterruptible` while it waits for a disk.
+ */
 export type PostmasterState = "running" | "stopped" | "uninterruptible";
 
-/** A directory that PostgreSQL needs. The supervisor tests it by writing and syncing a small file. */
+/**
+ * The health of the disk under a directory that PostgreSQL needs. The supervisor tests the disk by writing
+ * and syncing a small file.
+ */
 export interface DiskStatus {
+  /**
+   * Which directory was tested: the data directory, the WAL directory, or the supervisor's state directory.
+   */
   readonly place: "data" | "wal" | "state";
-  /** The duration of the last finished test. */
+  /** The duration of the last finished disk test. */
   readonly lastSyncMs: number | null;
   /**
-   * For how long the present test has been waiting, or all tests have failed. Null: the last test succeeded, and none
-   * has been running for a tenth of a second.
+   * For how long the present disk test has been waiting, or all tests have failed. Null if the last test
+   * succeeded and no test has been running for a tenth of a second.
    */
   readonly pendingMs: number | null;
   readonly freeBytes: number;
   readonly totalBytes: number;
-  /** There is no space for the test file. */
+  /** True if the disk has no space for the test file. */
   readonly isFull: boolean;
-  /** The tests end with another error, and do not hang. Absent: not so, or a release before 0.6.0. */
+  /**
+   * True if the disk tests do not hang, but fail with an error other than a full disk. Releases before 0.6.0
+   * omit it.
+   */
   readonly isRefusing?: true;
 }
 
-/** How a stalled or full disk keeps PostgreSQL from working (`agent/status/hindrance-watch.ts`). */
+/**
+ * The evidence that a stalled or full disk keeps PostgreSQL from working, and for how long it has lasted
+ * (`agent/status/hindrance-watch.ts`).
+ */
 export interface Hindrance {
+  /**
+   * With `test`, the test logins or commits do not succeed. With `waits`, a client's statement or login keeps
+   * waiting. With `rollbacks`, transactions keep being rolled back.
+   */
   readonly sign: "test" | "waits" | "rollbacks";
   readonly forMs: number;
 }
 
-/** For how long a test has been failing. Null: it succeeds, or does not run now. */
+/**
+ * The results of the member's health tests of PostgreSQL. A duration is null if its test succeeds, or does
+ * not run at present.
+ */
 export interface Checks {
-  /** A new connection, like a client's. */
+  /** For how long new test connections, which are made like a client's, have been failing. */
   readonly connectionFailingMs: number | null;
-  /** A small write to WAL, on the primary. */
+  /** For how long small test writes to the primary's WAL have been failing. */
   readonly writeFailingMs: number | null;
-  /** The postmaster's process has been stopped. */
+  /** For how long the kernel has shown the postmaster process as stopped. */
   readonly postmasterStoppedMs: number | null;
-  /** Null: PostgreSQL works, although a disk does not. Absent: this is no primary with such a disk, or a release before 0.6.0. */
+  /**
+   * How a stalled or full disk affects this primary. Null if PostgreSQL works despite such a disk, and absent
+   * if the server is not a primary with such a disk. Releases before 0.6.0 omit it.
+   */
   readonly hindrance?: Hindrance | null;
-  /** Absent: it refuses nobody, or only the member's own roles. */
+  /**
+   * Why and for how long PostgreSQL has been refusing new sessions. Absent if it refuses nobody, or only the
+   * member's own roles.
+   */
   readonly refusal?: LastingRefusal;
-  /** No failure. Absent: the tests wait for no lock, or an older release. */
+  /** Set while the tests wait for a lock, which is not treated as a failure. Older releases omit it. */
   readonly lockWait?: LockWait;
-  /** The last new session that a standby let in, and what it had replayed before. Absent: there was none, or an older release. */
+  /**
+   * How long ago this standby last accepted a new test session, and how far it had replayed before that.
+   * Absent if it has accepted none. Older releases omit it.
+   */
   readonly admitted?: { readonly agoMs: number; readonly replayedLsn: Lsn };
-  /** A standby has WAL to replay, and has replayed none for a while, without a pause, a query or a delay as the cause. Absent: it is not so. */
+  /**
+   * True if this standby has WAL to replay but has replayed none for a while, and no pause, query or delay is
+   * the cause.
+   */
   readonly isReplayStuck?: true;
   readonly detail: string | null;
 }
 
-/** What the leader does with the cluster, and with the voters. */
+/** The leader's latest decisions about the cluster and about the Raft voters. */
 export interface Leading {
   readonly reason: string;
   readonly text: string;
-  /** For how long the reason has been the same; it may stop counting at five seconds. Absent: release 0.2.0. */
+  /**
+   * For how long `reason` has been unchanged. The value may be capped at five seconds. Release 0.2.0 omits
+   * it.
+   */
   readonly heldMs?: number;
-  /** Absent: the leader has not decided about the voters yet. */
+  /** The leader's latest decision about the voters. Absent if it has made none yet. */
   readonly voters?: { readonly reason: string; readonly text: string };
-  /** What the primary's return to its preferred zone waits for. Absent: for nothing. */
+  /** What the primary's failback to its preferred zone is waiting for. Absent if no failback is waiting. */
   readonly returnWaits?: ReturnWait;
 }
 
-/** The epochs that the supervisor has written to disk, and never goes back behind (F3). Its field and its file are named `promises`. */
+/**
+ * The epochs that the supervisor has written to disk, and never goes back on (invariant F3 in
+ * `roadmap/0002-failover.md`). The status field and the file that hold this state are named `promises`.
+ */
 export interface FencingState {
-  /** The newest epoch that the supervisor has seen. It refuses commands for older ones. */
+  /** The newest epoch that the supervisor has seen. The supervisor refuses requests for older epochs. */
   readonly newestEpoch: Epoch;
-  /** The supervisor has promised to receive no more WAL of this epoch or an older one. */
+  /** The supervisor has pledged to receive no more WAL of this epoch or an older one. */
   readonly pledgedEpoch: Epoch;
   /** The newest epoch in which this data directory received or wrote WAL. */
   readonly walEpoch: Epoch;
-  /** The epochs that wrote the timelines in this data directory's history (`cluster/failover/timelines.ts`). */
+  /**
+   * The epochs that wrote the timelines in this data directory's history (`cluster/failover/timelines.ts`).
+   */
   readonly timelines: readonly TimelineEpoch[];
-  /** The data directory that all this is about: its marker has the same id. Absent: it has no WAL yet, or an older release. */
+  /**
+   * The id of the data directory that this state describes. The directory's marker file has the same id.
+   * Absent if the directory has no WAL yet. Older releases omit it.
+   */
   readonly dataId?: string;
-  /** The latest directories that clones have replaced. Absent: none. */
+  /** The ids of the latest data directories that clones have replaced. Absent if there are none. */
   readonly formerDataIds?: readonly string[];
 }
 
@@ -381,9 +577,12 @@ export interface WorkProgress {
   readonly phase: string;
   readonly doneBytes: number | null;
   readonly totalBytes: number | null;
-  /** Since the copying began. Absent: nothing is copied, or an older release. */
+  /** The time since the copying started. Absent if nothing is being copied. Older releases omit it. */
   readonly copyingMs?: number;
-  /** For how long the program of a clone or a rewind has done nothing. Absent: none runs, or an older release. */
+  /**
+   * For how long the program of a clone or a rewind has made no progress. Absent if no such program runs.
+   * Older releases omit it.
+   */
   readonly stillMs?: number;
 }
 
@@ -394,18 +593,21 @@ export type PostgresStatus =
       readonly kind: "unknown";
       readonly detail: string;
       /**
-       * What a client sees by SQL nevertheless. No decision may depend on it, because the promises of that host are
-       * unknown.
+       * The state that a client still sees through SQL. No decision may depend on it, because the host's
+       * fencing state is unknown.
        */
       readonly bySql?: StandbyStatus | PrimaryStatus;
     }
   /** This member has no PostgreSQL. */
   | { readonly kind: "witness" }
-  /** No data directory, or an empty one. */
+  /** The data directory is missing or empty. */
   | { readonly kind: "absent" }
-  /** The data directory has contents that do not belong to this cluster. They are never touched. */
+  /**
+   * The data directory has contents that do not belong to this cluster. guacamole never changes such
+   * contents.
+   */
   | { readonly kind: "foreign"; readonly detail: string; readonly existing?: ExistingData }
-  /** A data directory of this cluster, without a running server. */
+  /** The data directory belongs to this cluster, and no server runs on it. */
   | {
       readonly kind: "stopped";
       readonly systemIdentifier: string;
@@ -414,8 +616,8 @@ export type PostgresStatus =
       /** True after a shutdown checkpoint (`shut down` or `shut down in recovery`). */
       readonly isClean: boolean;
       /**
-       * The server ended as a primary, and the checkpoint at `checkpointLsn` is its very last record (`shut down`).
-       * Absent: it did not, or that is unknown.
+       * True if the server shut down as a primary (`shut down`), so that the checkpoint at `checkpointLsn` is
+       * its very last WAL record. Absent if it did not, or if that is unknown.
        */
       readonly isFinal?: boolean;
     }
@@ -423,9 +625,15 @@ export type PostgresStatus =
   | {
       readonly kind: "starting";
       readonly detail: string;
-      /** Absent: unknown, or the server recovers from a crash with its own WAL. */
+      /**
+       * What the standby must replay before it accepts connections. Absent if that is unknown, or if the
+       * server is in crash recovery with its own WAL.
+       */
       readonly recovery?: Recovery;
-      /** It has replayed all that it has, and receives nothing. Absent: it works, or that is not known. */
+      /**
+       * True if the server has replayed all the WAL that it has, and receives no more. Absent if it is making
+       * progress, or if that is unknown.
+       */
       readonly isWaitingForWal?: true;
     }
   /** The server accepted connections before, but does not answer now. */
@@ -435,77 +643,106 @@ export type PostgresStatus =
 
 /** What a standby must replay before it accepts connections. */
 export interface Recovery {
-  /** The data files may contain anything up to this position, and nothing beyond it. */
+  /**
+   * The position at which the data becomes consistent. The data files may contain any change up to this
+   * position, and none beyond it.
+   */
   readonly consistentAt: Position;
   /** The newest timeline whose history file is in the data directory. */
   readonly newestTimeline: TimelineId;
-  /** It runs with a delay or a recovery target. Absent: it does not, or that is not known. */
+  /** True if the server is known to run with a replay delay or a recovery target. */
   readonly isLate?: true;
 }
 
 export interface StandbyStatus extends PauseSeen {
   readonly kind: "standby";
-  /** As of a primary. */
+  /** The start of the oldest WAL that the standby still has. Absent if unknown. */
   readonly walFromLsn?: Lsn;
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;
-  /** The WAL that a promotion would keep, unless `isReplayingOwnWal`. Without a WAL receiver it is the end of a whole record. */
+  /**
+   * The end of the WAL that a promotion would keep, unless `isReplayingOwnWal` is set. Without a WAL
+   * receiver, this is the end of a complete record.
+   */
   readonly receivedLsn: Lsn;
   readonly replayedLsn: Lsn;
-  /** Of replay (`failover/replay-forecast.ts`). A null rate is not known. Absent: nothing is, or a release before 0.5.0. */
+  /**
+   * The speed of replay (`failover/replay-forecast.ts`). `bytesPerSecond` is null if the rate is unknown, and
+   * the field is absent if nothing is known. Releases before 0.5.0 omit it.
+   */
   readonly pace?: { readonly bytesPerSecond: number | null; readonly isSlow?: true };
   readonly walReceiver: WalReceiver | null;
   /**
-   * For how long it could have taken WAL and got none. It is 0 while it waits for its own replay or disk, and for a moment after its
-   * upstream is heard again. Absent: it is fed, or of a release before 0.5.0.
+   * For how long the standby has received no WAL although it could have accepted some. The value is 0 while
+   * the standby waits for its own replay or disk, and for a moment after contact with its upstream returns.
+   * Absent while the stream works. Releases before 0.5.0 omit it.
    */
   readonly unfedMs?: number;
   /**
-   * The server has not yet replayed all the WAL that it had at its start. Until then it receives nothing, and
-   * `receivedLsn` is the progress of the replay, not the end of its WAL. Absent: it has.
+   * True if the server has not yet replayed all the WAL that it had at its start. Until then it receives
+   * nothing, and `receivedLsn` is the progress of the replay, not the end of its WAL.
    */
   readonly isReplayingOwnWal?: true;
   /**
-   * It has confirmed WAL up to `receivedLsn`, but the record here is damaged, so a promotion would keep only what comes before. Absent: no
-   * damage is known, or a release before 0.6.0.
+   * The position of a damaged WAL record. The standby has confirmed WAL up to `receivedLsn`, but a promotion
+   * would keep only the WAL before this record. Absent if no damage is known. Releases before 0.6.0 omit it.
    */
   readonly damagedAtLsn?: Lsn;
-  /** The replay is blocked by a query (`max_standby_streaming_delay`). Absent: it is not. */
+  /** True if a query blocks replay (`max_standby_streaming_delay`). */
   readonly isHeldUp?: true;
-  /** Somebody paused its replay (`pg_wal_replay_pause`), or PostgreSQL did (`recovery_target_action`). Absent: it replays. */
+  /**
+   * True if replay is paused, by a user (`pg_wal_replay_pause`) or by PostgreSQL (`recovery_target_action`).
+   */
   readonly isPaused?: true;
-  /** `copies`: at least one was copied from a primary. Absent: it has none. */
+  /**
+   * Set if the standby has logical slots. The value is `copies` if at least one was synchronized from a
+   * primary, and `own` otherwise.
+   */
   readonly logicalSlots?: "own" | "copies";
-  /** It replays WAL late. Absent: at once. */
+  /** The state of a delayed standby. Absent if the standby replays WAL at once. */
   readonly late?: LateStatus;
-  /** By its host's wall clock. Absent: not known. */
+  /** When the server started, by its host's wall clock. Absent if unknown. */
   readonly startedAtMs?: number;
-  /** The running server's version, such as `17.5`. Absent: SQL has not told it, or a release before 0.6.0. */
+  /**
+   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
+   * 0.6.0 omit it.
+   */
   readonly version?: string;
-  /** Read it with `status/checksums.ts`. */
+  /**
+   * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
+   * not always mean that they are on.
+   */
   readonly lacksChecksums?: true;
-  /** This server was told to promote, so its newest timeline may be its own. Absent: it was not. */
+  /** True if the server was signalled to promote, so that it may have created its newest timeline itself. */
   readonly isPromoting?: true;
   /**
-   * It lets no session in, for this reason: all of this is known from its files and processes. A promotion opens it. Absent: it admits
-   * sessions.
+   * Why the standby accepts no sessions. If set, this status was derived from the server's files and
+   * processes instead of SQL. A promotion makes the server accept sessions.
    */
   readonly whyShut?: string;
-  /** With `whyShut`: it has refused nothing, and has only not answered. */
+  /** Set together with `whyShut` if the standby has not refused a session, but has only failed to answer. */
   readonly isMute?: true;
 }
 
 export interface WalReceiver {
-  /** host:port of the server that it streams from. */
+  /** The host:port of the server from which the standby streams. */
   readonly upstream: string;
-  /** `streaming` when it receives WAL; before that `starting`, `waiting`, …; `silent` when the silence has outlasted the patience. */
+  /**
+   * The WAL receiver's status. It is `streaming` while WAL is received, and `starting`, `waiting` or the like
+   * before that. guacamole reports `silent` once the upstream has been unresponsive for longer than the
+   * heartbeat timeout.
+   */
   readonly status: string;
   /**
-   * For how long the upstream has given no sign of life, or has kept back WAL that it has. A dead host does not close its connections.
-   * Absent: there was a sign lately. A stream that is merely quiet is not silent.
+   * For how long the upstream has been unresponsive, or has not sent WAL that it has. An open connection
+   * proves nothing, because a dead host does not close its connections. Absent if the upstream has responded
+   * recently, even if the stream is idle.
    */
   readonly silentMs?: number;
-  /** What a look shows of a stream that brings nothing, and whether replay waits for more. `StreamWatch` judges it, and removes it. */
+  /**
+   * The probe's raw observation of a stream that delivers nothing: for how long, and whether replay is
+   * waiting for more WAL. `StreamWatch` evaluates this field and removes it.
+   */
   readonly quiet?: { readonly forMs: number; readonly isReplayed: boolean };
 }
 
@@ -513,125 +750,167 @@ export interface PrimaryStatus extends PauseSeen {
   readonly kind: "primary";
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;
-  /** By its host's wall clock. Absent: not known. */
+  /** When the server started, by its host's wall clock. Absent if unknown. */
   readonly startedAtMs?: number;
-  /** The running server's version, such as `17.5`. Absent: SQL has not told it, or a release before 0.6.0. */
+  /**
+   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
+   * 0.6.0 omit it.
+   */
   readonly version?: string;
-  /** Read it with `status/checksums.ts`. */
+  /**
+   * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
+   * not always mean that they are on.
+   */
   readonly lacksChecksums?: true;
-  /** `pg_current_wal_flush_lsn()`. */
+  /** The result of `pg_current_wal_flush_lsn()`. */
   readonly writtenLsn: Lsn;
-  /** Where it began a new segment after files had vanished from its `pg_wal` (`Reign.doubtedLsn`). Absent: this process has seen none vanish. */
+  /**
+   * The position at which the primary started a new segment after files had vanished from its `pg_wal` (see
+   * `Reign.doubtedLsn`). Absent if this process has seen no file vanish.
+   */
   readonly doubtedLsn?: Lsn;
   /** The earlier timelines, oldest first, each with its last position. */
   readonly ancestors: readonly Ancestor[];
-  /** Identifies the timeline, because another server may have one with the same number. Absent: unknown. */
+  /**
+   * A fingerprint of the timeline's first WAL record. It identifies the timeline, because another server may
+   * have a timeline with the same number. Absent if unknown.
+   */
   readonly timelineMark?: string;
-  /** The shutdown checkpoint from which it was last restarted in place. Absent: it was not in this epoch, or that is unknown. */
+  /**
+   * The shutdown checkpoint from which the primary was last restarted in place. Absent if there was no such
+   * restart in this epoch, or if that is unknown.
+   */
   readonly restartedAtLsn?: Lsn;
-  /** The timeline of the latest checkpoint in the control file. `pg_rewind` needs the present one there. */
+  /**
+   * The timeline of the latest checkpoint in the control file. `pg_rewind` requires this to be the primary's
+   * present timeline.
+   */
   readonly checkpointTimeline: TimelineId;
   readonly synchronous: SynchronousStatus;
   readonly standbys: readonly StandbyConnection[];
-  /** The roles for replication and rewinds exist. */
+  /** Whether the roles for replication and for `pg_rewind` exist. */
   readonly isProvisioned: boolean;
-  /** For how long the oldest commit has been waiting for standbys. Null: none is waiting. Absent: unknown. */
+  /**
+   * For how long the oldest commit has been waiting for standbys. Null if no commit is waiting, and absent if
+   * that is unknown.
+   */
   readonly commitWaitMs?: number | null;
-  /** It has been primary for so long that standbys have had time to connect. Absent: it has not, or a release before 0.6.0. */
+  /**
+   * True if the server has been primary long enough for standbys to connect. Releases before 0.6.0 omit it.
+   */
   readonly isEstablished?: true;
   /**
-   * The beginning of the oldest WAL that the primary still has. A standby that needs older WAL must be cloned.
-   * Absent: unknown.
+   * The start of the oldest WAL that the primary still has. A standby that needs older WAL must fetch it from
+   * the archive, or be cloned. Absent if unknown.
    */
   readonly walFromLsn?: Lsn;
   /**
-   * The first roles and databases whose settings lower `synchronous_commit`, so that their commits do not wait for a
-   * standby. A failover may lose these commits. Absent: there are none.
+   * The first few roles and databases whose settings lower `synchronous_commit`, so that their commits do not
+   * wait for a standby. A failover may lose these commits. Absent if there are none.
    */
   readonly unguarded?: readonly string[];
 }
 
 /** The value of `synchronous_standby_names` in effect on the primary, and since when. */
 export interface SynchronousStatus {
-  /** The value as the server shows it. Empty: asynchronous. */
+  /** The value as the server shows it. An empty value means asynchronous replication. */
   readonly names: string;
-  /** A WAL position of the server, not earlier than the moment when `names` was first seen in effect. */
+  /**
+   * A WAL position of the primary that is not earlier than the moment when `names` was first seen in effect.
+   */
   readonly sinceLsn: Lsn;
 }
 
 /** A row of `pg_stat_replication`. */
 export interface StandbyConnection {
-  /** The id of the sending process. Absent: an older release. */
+  /** The process id of the WAL sender. Older releases omit it. */
   readonly pid?: number;
   readonly name: string;
-  /** `startup`, `catchup`, `streaming`, `backup`, `stopping`. */
+  /** The WAL sender's state: `startup`, `catchup`, `streaming`, `backup` or `stopping`. */
   readonly state: string;
   readonly flushedLsn: Lsn | null;
   readonly replayedLsn: Lsn | null;
-  /** `async`, `potential`, `sync`, `quorum`. */
+  /** The standby's `sync_state`: `async`, `potential`, `sync` or `quorum`. */
   readonly syncState: string;
-  /** It streams through a replication slot. Absent: it does not. */
+  /** True if the standby streams through a replication slot. */
   readonly usesSlot?: true;
   /**
-   * For how long the standby has flushed nothing although it is missing WAL. Absent: it flushes, or that is unknown.
+   * For how long the standby has flushed nothing although it lacks WAL. Absent if it flushes, or if that is
+   * unknown.
    */
   readonly stuckMs?: number;
-  /** A commit would have waited too long for it, now or some seconds ago. Absent: it keeps up, or that is unknown. */
+  /**
+   * True if a commit would have waited too long for this standby, at present or a few seconds ago. Absent if
+   * the standby keeps up, or if that is unknown.
+   */
   readonly isSlow?: true;
   /**
-   * Other connections with this name: address and role of each. PostgreSQL counts acknowledgements by name, so they
-   * could come from any of them. Absent: there are none.
+   * The address and role of each other connection with the same `application_name`. PostgreSQL attributes
+   * acknowledgements by name, so they could come from any of these connections. Absent if there are none.
    */
   readonly rivals?: readonly string[];
 }
 
-/** The same from a single query, with details that distinguish connections of the same name. */
+/**
+ * A row of `pg_stat_replication` as a single query returns it, with the details that distinguish connections
+ * of the same name.
+ */
 export interface WalSender extends Omit<StandbyConnection, "stuckMs" | "isSlow" | "rivals"> {
   readonly pid: number;
-  /** The role that it logged in as. */
+  /** The role with which the client logged in. */
   readonly role: string;
   readonly client: string;
-  /** Changes whenever the standby replies. Null: it has not replied yet. */
+  /** A value that changes whenever the standby replies. Null if the standby has not replied yet. */
   readonly replied: string | null;
 }
 
-/** A status, with its time of arrival by the *receiver's* monotonic clock. */
+/** A member's status as another member has received it. All times are by the *receiver's* monotonic clock. */
 export interface Observation {
   readonly status: MemberStatus;
-  /** The latest time at which the status was true: its arrival minus the age that the sender reported. */
+  /**
+   * The latest time at which the status was known to be true, which is its arrival time minus the age that
+   * the sender reported.
+   */
   readonly statusAtMs: number;
-  /** The last time that anything arrived from this member, at least an answer to a heartbeat. */
+  /** The time of the last contact with the member, even if that was only a reply to a heartbeat. */
   readonly heardAtMs: number;
-  /** The connection to the member is open. False after a reset or a refusal. */
+  /** Whether the connection to the member is open. It is false after the connection was reset or refused. */
   readonly isConnected: boolean;
-  /** The connection broke after this status, so the process may have restarted since. Absent: it did not. */
+  /**
+   * True if the connection broke after this status arrived, so that the member process may have restarted
+   * since.
+   */
   readonly isPast?: boolean;
-  /** The member has closed its connection in order, and has opened none since. Absent: it has not. */
+  /** True if the member has closed its connection cleanly, and has not opened another one since. */
   readonly hasHungUp?: true;
 }
 
 /**
- * The WAL receiver that a standby reports while it replays its own WAL. It makes a leader of an older release, which
- * does not know `isReplayingOwnWal`, wait instead of taking the position for the end of the WAL.
+ * The status fields of a standby that still replays its own WAL. They include a made-up WAL receiver for
+ * leaders of older releases, which do not know `isReplayingOwnWal`. It makes such a leader wait, instead of
+ * taking the replay position for the end of the WAL.
  */
 export const REPLAYING_OWN_WAL = {
   isReplayingOwnWal: true,
   walReceiver: { upstream: "", status: "starting" },
 } as const satisfies Partial<StandbyStatus>;
 
-/** The state that clients see: by SQL, if only the supervisor does not answer. */
+/**
+ * Returns the server's state as clients see it. If the supervisor does not answer but PostgreSQL does, that
+ * is the state read through SQL.
+ */
 export function servedAs(postgres: PostgresStatus): PostgresStatus {
   return postgres.kind === "unknown" ? (postgres.bySql ?? postgres) : postgres;
 }
 
-/** Whether SQL can be sent to the server, as far as the last look showed. */
+/** Checks whether the server accepted SQL sessions at the last probe. */
 export function isOpen(postgres: PostgresStatus | undefined): boolean {
   return postgres?.kind === "primary" || (postgres?.kind === "standby" && postgres.whyShut === undefined);
 }
 
 /**
- * WAL arrives from `upstream` (host:port). An open connection alone proves nothing, because a dead host does not
- * close it.
+ * Checks whether the standby is receiving WAL from `upstream` (host:port). An open connection alone proves
+ * nothing, because a dead host does not close its connections.
  */
 export function isReceivingFrom({ walReceiver }: StandbyStatus, upstream: string): boolean {
   return (
@@ -642,7 +921,7 @@ export function isReceivingFrom({ walReceiver }: StandbyStatus, upstream: string
   );
 }
 
-/** The end of a member's own WAL. Null: it cannot be known now. */
+/** Returns the end of the WAL that a member has, or null if that cannot be known at present. */
 export function positionOf(postgres: PostgresStatus): Position | null {
   if (postgres.kind === "standby" && postgres.isReplayingOwnWal !== true)
     return { timeline: postgres.timeline, lsn: postgres.receivedLsn };
@@ -650,18 +929,24 @@ export function positionOf(postgres: PostgresStatus): Position | null {
   return null;
 }
 
-/** The end of a whole record that a member has on its disk, so that it still has it after a crash. Null: none is known now. */
+/**
+ * Returns the end of a complete WAL record on a member's disk, which the member therefore still has after a
+ * crash. Returns null if no such position is known at present.
+ */
 export function wholePositionOf(postgres: PostgresStatus): Position | null {
   const end = positionOf(postgres);
   if (end !== null && !mayBeInsideRecord(end.lsn)) return end;
   return postgres.kind === "standby" ? { timeline: postgres.timeline, lsn: postgres.replayedLsn } : null;
 }
 
-/** Somebody changed PostgreSQL's configuration on a host, without guacamole. */
+/** A change to PostgreSQL's configuration that somebody made on a host without guacamole. */
 export interface ConfigDrift {
-  /** `alter-system`: `names` are parameters. `file`: they are files that guacamole writes. */
+  /**
+   * Where the change was made. With `alter-system`, `names` lists parameters. With `file`, `names` lists
+   * files that guacamole writes.
+   */
   readonly place: "alter-system" | "file";
   readonly names: readonly string[];
-  /** The change is kept. Otherwise it was reverted. */
+  /** True if guacamole has left the change in effect, and false if it has reverted the change. */
   readonly isLeft: boolean;
 }

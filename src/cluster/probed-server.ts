@@ -1,4 +1,7 @@
-/** What SQL says of a running PostgreSQL: the probe reads it (`postgres/probe.ts`), and the member's loop uses it. */
+/**
+ * Defines what the SQL probe (`postgres/probe.ts`) reports about a running PostgreSQL. The member's loop uses
+ * these results.
+ */
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type {
@@ -15,100 +18,149 @@ import type { LockWait } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { Refusal } from "./status/refusal.ts";
 
+/**
+ * The options for one health check, which makes a test connection and, on a primary, may make a test write.
+ */
 export interface CheckQuestion {
   readonly isPrimary: boolean;
-  /** Also what waits for a start, for which every parameter is read. */
+  /**
+   * Whether the check also finds the parameters with a pending restart, which requires reading every
+   * parameter.
+   */
   readonly withParameters: boolean;
-  /** A session is ended if it keeps logins out while its commit waits for a standby. Absent: none is. */
+  /** If true, the check terminates a session that blocks logins while its commit waits for a standby. */
   readonly freesLogins?: true;
-  /** Whether a primary writes a little WAL. Absent: unless others have written some since the check before. */
+  /**
+   * Whether the check writes a little WAL on a primary. If absent, the check writes unless other sessions
+   * have written WAL since the previous check.
+   */
   readonly writes?: boolean;
-  /** Catalogs may have changed since the check before. Absent: only if `withParameters`. */
+  /**
+   * True if there was new WAL since the previous check, so that the catalogs may have changed. If absent, a
+   * change is assumed only with `withParameters`.
+   */
   readonly isAfterWal?: boolean;
-  /** The session stays for the next check. `any`: and that of the last one will do. Absent: only where logins are logged. */
+  /**
+   * If set, the check's session stays open for the next check. With `any`, the check may also reuse the
+   * session of the previous check. If absent, sessions stay open only on a server that logs connections.
+   */
   readonly keepsSession?: "new" | "any";
-  /** Also how the clients fare. Absent: no disk is in trouble. */
+  /**
+   * If true, the check also reports whether clients are waiting or rolling back. This is requested only while
+   * a disk has a problem.
+   */
   readonly withClients?: true;
 }
 
-/** What a disk in trouble may do to the clients of a primary. */
+/** The effects that a stalled or full disk may have on the clients of a primary. */
 export interface ClientTrouble {
-  /** The statements and logins that wait for a disk now, or for a process that may be waiting for one. Each has the same name at every check. */
+  /**
+   * The statements and logins that are waiting for a disk, or for a process that may be waiting for one. Each
+   * has the same identifier at every check.
+   */
   readonly waiting: readonly string[];
   /** How many transactions the server has rolled back. */
   readonly rollbacks: number;
 }
 
-/** What a glance at a server shows, as reasons for a check. The texts are only good to be compared. */
+/**
+ * The indicators from a cheap query of an idle server, which decide whether a health check is due. The
+ * strings are only meant to be compared with their earlier values.
+ */
 export interface Signs {
-  /** Changes with all WAL that is written or replayed. */
+  /** A value that changes whenever WAL is written or replayed. */
   readonly wal: string;
-  /** Changes when a file comes or goes that logins may need. */
+  /** A value that changes when a file that logins may need is created or removed. */
   readonly files: string;
-  /** Changes with a reload, a setting of a role, the state of a slot, a failure of the archive, and when connections run out. */
+  /**
+   * A value that changes with a reload, a role's settings, a slot's state or an archiving failure, and when
+   * connections run out.
+   */
   readonly settings: string;
-  /** WAL waits for the disk or a process for a lightweight lock, and no WAL was flushed since the look before. */
+  /**
+   * True if WAL is waiting to be flushed or a process is waiting for a lightweight lock, and no WAL was
+   * flushed since the previous probe.
+   */
   readonly isFlushOwed: boolean;
-  /** The postmaster has woken since the member's last login, as it does for each client. */
+  /**
+   * True if the postmaster has woken up since the member's last login, as it does for each client that
+   * connects.
+   */
   readonly isLoginTried: boolean;
+  /** Whether `archive_mode` is enabled. */
   readonly archives: boolean;
 }
 
-/** `unknown`: not asked, or the server said itself why it did not (it is there, then). */
+/**
+ * The result of a health check. `connection` or `write` is `unknown` if that test was not made, or if the
+ * server answered with an error, which shows that it is running.
+ */
 export interface CheckResult {
   readonly connection: "works" | "failed" | "unknown";
   readonly write: "works" | "failed" | "unknown";
-  /** Why something failed; null: nothing did. */
+  /** Why a test failed. Null if no test failed. */
   readonly detail: string | null;
-  /** Parameters that wait for PostgreSQL to be started again. Absent: not asked this time. */
+  /** The parameters with a pending restart. Absent if this check did not read the parameters. */
   readonly pendingRestart?: readonly string[];
-  /** Told together with it. */
+  /** The limits that standbys share with their primary. They are reported together with `pendingRestart`. */
   readonly limits?: ServerLimits;
-  /** Told together with it. */
+  /** The unused slots that retain WAL. They are reported together with `pendingRestart`. */
   readonly idleSlots?: readonly IdleSlot[];
-  /** Told together with it. */
+  /** The slots that PostgreSQL has invalidated. They are reported together with `pendingRestart`. */
   readonly lostSlots?: readonly NamedSlot[];
-  /** Told together with it. Null: new sessions may write. */
+  /**
+   * The settings that make new sessions read-only, or null if new sessions may write. They are reported
+   * together with `pendingRestart`.
+   */
   readonly readOnly?: ReadOnlyDefaults | null;
-  /** Null: the archive takes WAL, or there is none. */
+  /** The WAL file that cannot be archived. Null if archiving works, or if there is no archive. */
   readonly archiveFailure?: ArchiveFailure | null;
-  /** Why the superuser does not get in; null: it does. Absent: not asked this time. */
+  /** Why the superuser cannot log in. Null if the login works, and absent if this check did not test it. */
   readonly entry?: EntryProblem | null;
-  /** Why others do not get in either; null: they do. Absent: nothing was learnt of that. */
+  /** Why other roles cannot log in either. Null if they can, and absent if the check did not find out. */
   readonly refusal?: Refusal | null;
-  /** Absent: the check did not wait for a lock. */
+  /** Set if the check waited for a lock. */
   readonly lockWait?: LockWait;
-  /** The session that was ended for `freesLogins`. Absent: none was. */
+  /**
+   * The process id of the session that was terminated because of `freesLogins`. Absent if none was
+   * terminated.
+   */
   readonly endedPid?: number;
-  /** Absent: not asked this time. */
+  /** The waits and rollbacks of clients. Absent if this check did not read them. */
   readonly clients?: ClientTrouble;
-  /** The check had a new session, and not one that was kept. */
+  /** True if the check opened a new session, instead of reusing one. */
   readonly isAdmitted?: true;
 }
 
-/** What a server says to whoever replicates from it. */
+/** What a server reports over a replication connection, without a session in any database. */
 export interface OutsideLook {
   readonly isStandby: boolean;
   readonly systemIdentifier: string;
-  /** Of a standby: the one that it replays. */
+  /** The server's timeline. For a standby, this is the timeline that it replays. */
   readonly timeline: TimelineId;
-  /** How far its WAL goes on that timeline. */
+  /** The end of the server's WAL on `timeline`. */
   readonly lsn: Lsn;
   readonly synchronousStandbyNames: string;
 }
 
 export type ProbedStatus =
   | ServerStatus
-  /** It answers, and lets the member into no database. `outside` is null where it does not replicate either. */
+  /**
+   * The server answers, but lets the member into no database. `outside` is what a replication connection
+   * shows, or null if that fails too.
+   */
   | {
       readonly kind: "closed";
       readonly detail: string;
       readonly outside: OutsideLook | null;
-      /** Absent: it may let others in. */
+      /** Why the server refuses other clients too. If absent, it may accept them. */
       readonly refusal?: Refusal;
     };
 
-/** A server that answers queries, without what only the member knows (since when a setting is in effect). */
+/**
+ * The status of a server that answers queries. It lacks what only the member knows, such as since when a
+ * setting has been in effect.
+ */
 export type ProbedServer =
   | StandbyStatus
   | (Omit<PrimaryStatus, "synchronous" | "ancestors" | "commitWaitMs" | "standbys"> & {
@@ -117,10 +169,10 @@ export type ProbedServer =
       readonly waitingCommits: readonly string[];
     });
 
-/** What is known of a server, by whatever way. */
+/** What the probe knows about a server, whether or not the server answers queries. */
 type ServerStatus =
   | ProbedServer
-  /** It does not take connections yet. */
+  /** The server does not accept connections yet. */
   | { readonly kind: "starting"; readonly detail: string }
-  /** It should answer and does not. */
+  /** The server should answer, but does not. */
   | { readonly kind: "unresponsive"; readonly detail: string };

@@ -1,3 +1,11 @@
+/**
+ * Defines the cluster state, which is the state machine of the Raft log, and the basic queries on it.
+ *
+ * The state is stored, and shared with members of other releases, so its fields keep their released spelling.
+ * `reign` is the state of the present epoch, which is one primary's term of office. A `cohort` is a set of
+ * synchronous standbys, together with the number of them that a commit waits for. Comments call such a set a
+ * commit rule. An optional field of the type `true` is absent where it would be false.
+ */
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
@@ -32,235 +40,336 @@ import type { ClusterSpec } from "./spec/spec.ts";
 import type { SpecVersion } from "./spec/spec-version.ts";
 
 /**
- * The cluster state. It is equal on all members at the same log index, and only `apply()` changes it. It is plain
- * JSON, which is stored, sent and compared as such.
+ * The cluster state. It is equal on all members at the same log index, and only `apply()` changes it. It is
+ * plain JSON, and is stored, sent and compared as JSON.
  */
 export interface ClusterState {
   readonly clusterId: ClusterId;
   readonly name: string;
   readonly generation: Generation;
   readonly spec: ClusterSpec;
-  /** The latest versions of the settings, oldest first, up to a limit. Absent: no change. */
+  /** The latest versions of the spec, oldest first, up to a limit. Absent if the spec was never changed. */
   readonly specHistory?: readonly SpecVersion[];
   /**
-   * The names of settings that have had a value out of a file, sorted. They stay secrets, also for a later value or a rollback, because the
-   * history has the earlier ones. Absent: none since feature level 8.
+   * The sorted names of the settings that have ever had a value read from a file. They remain secret even
+   * after a later value or a rollback, because the spec's history contains the earlier values. Absent if
+   * there was none since feature level 8.
    */
   readonly fromFiles?: readonly string[];
   /** The certificate authority that signs the members' certificates. */
   readonly authority: CertificateAuthority;
-  /** The replacement of the authority. Absent or null: there is none. */
+  /** The replacement of the certificate authority that is under way. Absent or null if there is none. */
   readonly authorityChange?: AuthorityChange | null;
   /**
-   * Certificates (PEM) of former authorities that are no longer trusted, oldest first, up to a limit. Absent: there
-   * are none.
+   * The certificates (PEM) of former authorities that are no longer trusted, oldest first, up to a limit.
+   * Absent if there are none.
    */
   readonly formerAuthorities?: readonly string[];
   /**
-   * Where nobody set rules for connections, clients on other hosts need TLS (`TLS_RULES`). Absent: they do not, as in every cluster of the
-   * first release.
+   * If true, clients on other hosts must use TLS (`TLS_RULES`) unless somebody has set access rules. The
+   * field is absent in every cluster that the first release created.
    */
   readonly requiresTls?: true;
-  /** It has had poolers before feature level 7, so its poolers reset only if the spec says so. Absent: it has not. */
+  /**
+   * True if the cluster had poolers before feature level 7. Its poolers then reset server connections between
+   * transactions only if the spec asks for that.
+   */
   readonly pooledWithoutReset?: true;
-  /** The log may contain what every member of this feature level understands. */
+  /**
+   * The cluster's feature level. The Raft log may contain only what every member with this level understands.
+   */
   readonly featureLevel: number;
-  /** Sorted by name. */
+  /** The members, sorted by name. */
   readonly members: readonly Member[];
-  /** Removed members, oldest first, up to a limit. Absent: there are none. */
+  /** The removed members, oldest first, up to a limit. Absent if there are none. */
   readonly removed?: readonly RemovedMember[];
-  /** The clusters that this one was recovered from, oldest first. Absent: none, or before feature level 7. */
+  /**
+   * The clusters from which this one was recovered, oldest first. Absent if there was no recovery since
+   * feature level 7.
+   */
   readonly formerClusters?: readonly FormerCluster[];
-  /** It came from a backup as a drill (`backup/drill.ts`), and stays one. Absent: it did not. */
+  /**
+   * True if this cluster was created from a backup as a disaster recovery drill (`backup/drill.ts`). Such a
+   * cluster always remains a drill.
+   */
   readonly isDrill?: true;
   readonly tokens: readonly ApiToken[];
   readonly joinTokens: readonly JoinToken[];
-  /** Sessions of the console that were signed out, up to a limit. Absent: there was none. */
+  /** The console sessions that were signed out, up to a limit. Absent if there were none. */
   readonly signedOut?: readonly SignedOut[];
-  /** How often all sessions of the console were ended. Absent: never. */
+  /** How often all console sessions were signed out at once. Absent if that never happened. */
   readonly signOutAllCount?: number;
   /**
-   * How the PostgreSQL cluster is created. Null: `guacamole init` has not run, and PostgreSQL is untouched on every
-   * member.
+   * How the PostgreSQL cluster is created. Null until `guacamole init` has run, and until then no member
+   * touches PostgreSQL.
    */
   readonly initialization: Initialization | null;
-  /** PostgreSQL's `system_identifier`, known since initdb. Data with another one is never touched. */
+  /**
+   * PostgreSQL's `system_identifier`, which is known once `initdb` has run. Data with another identifier is
+   * never touched.
+   */
   readonly systemIdentifier: string | null;
-  /** The present epoch with its primary. Null until the first appointment, and while the cluster follows. */
+  /**
+   * The present epoch with its primary. Null until the first primary is appointed, and while this is a
+   * standby cluster.
+   */
   readonly reign: Reign | null;
   readonly switchover: Switchover | null;
-  /** The cluster follows a primary elsewhere, and has no `reign`. Absent or null: it does not. */
+  /** Set while this is a standby cluster, which replicates from a remote primary and has no `reign`. */
   readonly following?: Following | null;
-  /** To another site. Absent or null: there is none. */
+  /** The link to another site. Absent or null if there is none. */
   readonly link?: Link | null;
-  /** Hashes of the secrets of spec files that link no site any more, oldest first, up to a limit. Absent: there are none. */
+  /**
+   * The hashes of link secrets from spec files that can no longer link a site, oldest first, up to a limit.
+   * Absent if there are none.
+   */
   readonly spentLinkHashes?: readonly string[];
-  /** Absent or null: no major upgrade, and no rollback of one, is under way. */
+  /** The major upgrade, or the rollback of one, that is under way. Absent or null if there is none. */
   readonly upgrade?: MajorUpgrade | null;
-  /** Absent or null: the last major upgrade cannot be rolled back. */
+  /** The rollback window of the last major upgrade. Absent or null if that upgrade cannot be rolled back. */
   readonly wayBack?: WayBack | null;
-  /** The system identifiers from before major upgrades and rollbacks, oldest first, up to a limit. Absent: there was none. */
+  /**
+   * The system identifiers from before major upgrades and their rollbacks, oldest first, up to a limit.
+   * Absent if there were none.
+   */
   readonly formerSystems?: readonly string[];
-  /** Hashes of the commands for their archives. Absent: no change of the major has replaced these. */
+  /**
+   * The hashes of the archive commands that earlier major versions used, so that their archives are not used
+   * again. Absent if no change of the major version has replaced the commands.
+   */
   readonly formerArchives?: readonly string[];
-  /** Long operations, newest last: all that run, and ended ones up to a limit. */
+  /**
+   * The long-running operations, newest last. The list has all running operations, and finished ones up to a
+   * limit.
+   */
   readonly operations: readonly Operation[];
   /**
-   * Set by a recovery: the next epoch is at least this one. The lost members may have seen epochs that are unknown
-   * here, and an epoch must never be used twice. Absent: there was no recovery.
+   * The lowest number that the next epoch may have, which a recovery sets. The lost members may have seen
+   * epochs that this state does not know, and an epoch must never be used twice. Absent if there was no
+   * recovery.
    */
   readonly epochFloor?: Epoch;
-  /** The number of epochs that ended because the primary was lost, without switchovers. */
+  /** The number of epochs that ended because the primary was lost. Switchovers are not included. */
   readonly failoverCount: number;
   readonly switchoverCount: number;
-  /** Every change of the primary with its phases, oldest first, up to a limit. Absent: none. */
+  /** The changes of the primary with their phases, oldest first, up to a limit. Absent if there were none. */
   readonly failovers?: readonly FailoverRecord[];
-  /** Histories that a restore or an accepted loss has replaced, oldest first, up to a limit. Absent: none since feature level 6. */
+  /**
+   * The timeline histories that a restore or an accepted data loss has replaced, oldest first, up to a limit.
+   * Absent if there was none since feature level 6.
+   */
   readonly replacedHistories?: readonly ReplacedHistory[];
-  /** The last removal of old backups and WAL. Absent: there was none. */
+  /** The last removal of old backups and WAL. Absent if there was none. */
   readonly expiry?: Expiry;
-  /** When the retention was last set or shortened. Absent: a removal was asked for since, or it was before feature level 7. */
+  /**
+   * When the backup retention was last set or shortened, which starts a grace period for older backups.
+   * Absent if a removal has been requested since, or if the change was made before feature level 7.
+   */
   readonly retentionShortenedAtMs?: number;
-  /** Subscriptions that wait for an operator after a restore. Absent: there was no restore since feature level 6. */
+  /**
+   * The pause of subscriptions after a restore, which an operator must end. Absent if there was no restore
+   * since feature level 6.
+   */
   readonly restorePause?: RestorePause;
-  /** Logical slots that were declared when commits were last lost: none is made again. Absent: none since feature level 6. */
+  /**
+   * The logical slots that were declared when commits were last lost. guacamole does not create these slots
+   * again. Absent if there was no such loss since feature level 6.
+   */
   readonly slotsBeforeLoss?: readonly string[];
-  /** Reasons why automatic failover is paused. Absent: it is not. */
+  /** The reasons why automatic failover is paused. Absent if it is not paused. */
   readonly pauses?: readonly Pause[];
   /**
-   * An operator has accepted a loss, so that an epoch can end whose commits cannot all be found. Absent or null: none
-   * has.
+   * Set if an operator has accepted data loss, so that an epoch can end although not all of its commits can
+   * be found.
    */
   readonly acceptedLoss?: AcceptedLoss | null;
-  /** All declarations up to this revision were in effect on a primary once. Absent: not needed. */
+  /**
+   * The revision up to which all declared objects have been in effect on a primary at some time. Absent if
+   * there was no need to record one.
+   */
   readonly declaredInForce?: number;
-  /** Which object each drop means that is declared, or was. Absent: none is noted. */
+  /**
+   * For each drop that is or was declared, the object to which the drop applies. Absent if none is recorded.
+   */
   readonly dropTargets?: DropTargets;
-  /** When this site was last promoted with a loss, or got `report` from the other: its declarations may have been older than its data. */
+  /**
+   * When this site was last promoted with data loss, or received the drift mode `report` from the other site.
+   * At that time its declared objects may have been older than its data.
+   */
   readonly declaredUnsureAtMs?: number;
   /**
-   * Roles on the server with the rights of a superuser, each with the roles that it is a member of. Null: there are
-   * too many. Absent: not recorded since feature level 5.
+   * The roles on the server that have a superuser's rights, each with the roles of which it is a member. Null
+   * if there are too many. Absent if they have not been recorded, which needs feature level 5.
    */
   readonly powerfulRoles?: PowerfulRoles;
-  /** The scheduled switchover. Absent or null: there is none. */
+  /** The scheduled switchover. Absent or null if there is none. */
   readonly scheduledSwitchover?: ScheduledSwitchover | null;
-  /** Absent: the primary has not begun to return to its preferred zone since that was set. */
+  /**
+   * The primary's latest failback to its preferred zone. Absent if no failback has started since the
+   * preferred zone was set.
+   */
   readonly zoneReturn?: ZoneReturn;
-  /** Open and recent break-glass access, oldest first. Absent: there was none. */
+  /** The open and recent grants of break-glass access, oldest first. Absent if there were none. */
   readonly breakGlass?: readonly BreakGlassGrant[];
-  /** Replication slots that are no longer declared, and that some member may still have. Absent: none were dropped. */
+  /**
+   * The replication slots that are no longer declared, and that some member may still have. Absent if no
+   * slots were dropped.
+   */
   readonly droppedSlots?: readonly DroppedSlot[];
-  /** Recent local superuser access on members' hosts, oldest first. Absent: none is known. */
+  /** The recent uses of local superuser access on members' hosts, oldest first. Absent if none is known. */
   readonly localAccess?: readonly NotedLocalAccess[];
-  /** Role certificates that have not expired, oldest first. Absent: none was issued. */
+  /** The role certificates that have not expired, oldest first. Absent if none was issued. */
   readonly roleCertificates?: readonly RoleCertificate[];
-  /** How often role certificates were revoked. Absent: never. */
+  /** How often role certificates were revoked. Absent if that never happened. */
   readonly revocationCount?: number;
-  /** Warnings that have begun and not ended, oldest first, up to a limit. Absent: there was none. */
+  /**
+   * The warnings that have been raised and not cleared, oldest first, up to a limit. Absent if there never
+   * was one.
+   */
   readonly openWarnings?: readonly OpenWarning[];
-  /** Facts that stay a warning until somebody confirms them. Absent: none, or before feature level 7. */
+  /**
+   * The incidents that remain a warning until an operator confirms them. Absent if there are none, or before
+   * feature level 7.
+   */
   readonly unconfirmed?: readonly Unconfirmed[];
-  /** How far each receiver of notifications has got, up to a limit. Absent: no host has named one. */
+  /**
+   * The delivery progress of each receiver of notifications, for a limited number of receivers. Absent if no
+   * host has configured a receiver.
+   */
   readonly deliveries?: readonly Delivery[];
-  /** The last backups and rehearsals, and their schedules' progress. Absent: there was none since feature level 6. */
+  /**
+   * The latest backups and restore tests, and the progress of their schedules. Absent if there was none since
+   * feature level 6.
+   */
   readonly jobs?: JobRecords;
-  /** The planned restart. Absent or null: there is none. */
+  /** The planned restart. Absent or null if there is none. */
   readonly restart?: PlannedRestart | null;
-  /** Absent: the spec has no maintenance window. */
+  /** The state of the maintenance windows. Absent if the spec has no maintenance window. */
   readonly windows?: WindowRecord;
 }
 
 /**
- * A switchover at a given time. The leader at that time runs it once, or cancels it with a reason if it is impossible
- * then.
+ * A switchover that is scheduled for a given time. The leader at that time runs it once, or cancels it with a
+ * reason if it is impossible then.
  */
 export interface ScheduledSwitchover {
-  /** The id of the operation that it will become. */
+  /** The id of the operation that the switchover will become. */
   readonly id: string;
-  /** The present primary. If another member is primary at that time, the switchover is cancelled. */
+  /**
+   * The primary at the time of the request. If another member is primary when the switchover is due, the
+   * switchover is cancelled.
+   */
   readonly primaryId: MemberId;
-  /** Null: the best standby at that time. */
+  /** The member to promote. If null, the best standby is chosen when the switchover is due. */
   readonly targetId: MemberId | null;
-  /** By the leader's wall clock. */
+  /** When the switchover is due, by the leader's wall clock. */
   readonly dueAtMs: number;
   readonly by: string;
-  /** The time of the request. */
+  /** When the switchover was requested. */
   readonly atMs: number;
 }
 
-/** A removal of old backups. It begins only while no restore runs, and no restore begins with one of its backups. */
+/**
+ * A removal of old backups. A removal starts only while no restore runs, and no restore can start from a
+ * backup that is being removed.
+ */
 export interface Expiry {
   readonly id: string;
-  /** The names of the backups that it removes. Null: it has ended. */
+  /** The names of the backups that are being removed. Null once the removal has finished. */
   readonly backups: readonly string[] | null;
-  /** It removes the WAL before this file. Absent: none, or it has ended. */
+  /**
+   * The WAL file before which all archived WAL is removed. Absent if no WAL is removed, or once the removal
+   * has finished.
+   */
   readonly walBefore?: string;
 }
 
 /** A reason why automatic failover is paused. */
 export interface Pause {
-  /** The same text ends the pause. */
+  /** The reason for the pause. An operator lifts the pause by giving the same text. */
   readonly reason: string;
   readonly by: string;
   readonly atMs: number;
 }
 
-/** Valid for one epoch, one member and the position that was shown, and for a limited time. */
+/**
+ * An operator's consent to lose commits in a failover. The consent is valid for a limited time, and only for
+ * one epoch, one member and the WAL position that the operator was shown.
+ */
 export interface AcceptedLoss {
   readonly epoch: Epoch;
   readonly memberId: MemberId;
   readonly position: Position;
   readonly expiresAtMs: number;
   readonly by: string;
-  /** The member's data is of an earlier time. Absent: it is not, or the feature level is below 6. */
+  /** True if the member's data was restored to an earlier time. This is never set below feature level 6. */
   readonly isRestored?: true;
 }
 
+/**
+ * The phases of a change of the primary. `revoked` means that the old primary is fenced off, and is recorded
+ * when its successor is appointed. `rejoined` means that all other running data members receive WAL again.
+ */
 export type FailoverPhase = "revoked" | "appointed" | "promoted" | "writable" | "rejoined";
 
-/** One change of the primary: its reason, the evidence, each member's position, and the duration of each phase. */
+/**
+ * The record of one change of the primary, with its reason, the evidence, each member's WAL position, and the
+ * duration of each phase.
+ */
 export interface FailoverRecord {
-  /** Counted from 1 in this cluster. */
+  /** The number of this change, counted from 1 in this cluster. */
   readonly number: number;
   readonly kind: "automatic" | "switchover" | "manual";
-  /** The epoch that ended, and the next one. Null until that is appointed. */
+  /** The epoch that ended. `nextEpoch` is the following epoch, and is null until its primary is appointed. */
   readonly epoch: Epoch;
   readonly nextEpoch: Epoch | null;
   readonly from: string;
   readonly to: string | null;
-  /** Why the epoch ended, as a code (`decision/reasons.ts`). */
+  /** A code for why the epoch ended (`decision/reasons.ts`). */
   readonly reason: string;
   readonly by: string;
   /** The leader's observations, one sentence each. */
   readonly evidence: readonly string[];
   /** When the epoch was fenced, by the leader's wall clock. */
   readonly atMs: number;
-  /** From the first sign of the problem, or the stop for a switchover, to the fence. Null: unknown. */
+  /**
+   * The time from the first evidence of the problem, or from the primary's stop in a switchover, to the
+   * fence. Null if unknown.
+   */
   readonly detectionMs: number | null;
-  /** The time since the fence, by the leader's monotonic clock if the same leader saw both. */
+  /**
+   * The time from the fence to each phase. It is measured by the leader's monotonic clock if the same leader
+   * saw both events.
+   */
   readonly phases: readonly { readonly phase: FailoverPhase; readonly afterMs: number }[];
   readonly positions: readonly FailoverPosition[];
+  /** The members that were not chosen as the successor, each with the reason. */
   readonly passedOver: readonly { readonly member: string; readonly reason: string }[];
-  /** Why acknowledged commits may be lost. Null: none are. */
+  /** Why acknowledged commits may have been lost. Null if none were lost. */
   readonly loss: string | null;
-  /** Absent: it was not looked up. */
+  /** The unlogged tables and replication slots that were lost. Absent if they were not looked up. */
   readonly lost?: LostBesides;
 }
 
-/** What a change of the primary has lost besides commits, as seen on the new primary. */
+/** What a change of the primary has lost besides commits, as observed on the new primary. */
 export interface LostBesides {
-  /** All unlogged tables: nothing shows afterwards which had rows. */
+  /**
+   * The unlogged tables, which a promotion empties. All of them are counted, because nothing shows afterwards
+   * which ones had rows.
+   */
   readonly emptied: {
     readonly count: number;
     readonly first: readonly string[];
     readonly unreadDatabases: number;
   };
-  /** The old primary's logical and unused slots that are gone. Null: its slots are not known. */
+  /**
+   * The old primary's logical and unused slots that the new primary lacks. Null if the old primary's slots
+   * are unknown.
+   */
   readonly slots: readonly string[] | null;
 }
 
-/** A member's position when the successor was chosen. */
+/** A member's WAL position at the time when the successor was chosen. */
 export interface FailoverPosition {
   readonly member: string;
   readonly position: Position | null;
@@ -271,37 +380,48 @@ export interface FailoverPosition {
 export interface RemovedMember {
   readonly id: MemberId;
   readonly name: string;
-  /** See `Member`. */
+  /**
+   * The name for the member's `application_name`, if that differed from `name` (see `Member.standbyName`).
+   */
   readonly standbyName?: string;
   readonly atMs: number;
-  /** It has said that it has erased the cluster's secrets from its disk. */
+  /** True if the removed member has reported that it has erased the cluster's secrets from its disk. */
   readonly isErased?: true;
 }
 
 export interface ApiToken {
   readonly id: string;
-  /** SHA-256 of the secret, hexadecimal. The secret itself is shown once and not stored. */
+  /** The SHA-256 of the secret, in hexadecimal. The secret itself is shown once and is not stored. */
   readonly secretHash: string;
   readonly scope: Scope;
   readonly createdAtMs: number;
-  /** A unique name for people. Absent: none was given. */
+  /** A unique name by which people identify the token. Absent if none was given. */
   readonly name?: string;
-  /** When the token expires, by the wall clock of the member that gets the request. Absent: never. */
+  /**
+   * When the token expires, by the wall clock of the member that receives the request. If absent, the token
+   * never expires.
+   */
   readonly expiresAtMs?: number;
-  /** The author. Absent: unknown. */
+  /** Who created the token. Absent if unknown. */
   readonly by?: string;
-  /** To the hour (`api/identity/token-use.ts`). Absent: never used. */
+  /**
+   * When the token was last used, accurate to the hour (`api/identity/token-use.ts`). Absent if it was never
+   * used.
+   */
   readonly lastUsedAtMs?: number;
 }
 
-/** Lets one new member join, once. */
+/** A single-use token with which one new member can join. */
 export interface JoinToken {
   readonly id: string;
   readonly secretHash: string;
   readonly expiresAtMs: number;
-  /** The member that used it. Null: none yet. */
+  /** The member that has used the token. Null if the token is unused. */
   readonly usedBy: string | null;
-  /** The new member takes the name and place of this one. Absent: it replaces none. */
+  /**
+   * The existing member that the new member replaces, and whose name it takes. Absent if the new member
+   * replaces none.
+   */
   readonly replaces?: MemberId;
 }
 
@@ -314,106 +434,151 @@ export interface Initialization {
 export interface InitdbOptions {
   readonly encoding: string;
   readonly locale: string;
-  /** The size of a WAL file in MB. Absent: PostgreSQL's default. */
+  /** The size of a WAL segment in MB. If absent, PostgreSQL's default applies. */
   readonly walSegmentMb?: number;
-  /** The workload that `parameters` were suggested for. Absent: none were asked for. Level 8. */
+  /**
+   * The workload for which `parameters` were suggested. Absent if no suggestions were requested. The field
+   * needs feature level 8.
+   */
   readonly tune?: Workload;
-  /** They go into the new data's `postgresql.conf`, which the spec overrides and no spec removes. */
+  /**
+   * The parameters to write into the new data directory's `postgresql.conf`. The spec overrides them, but
+   * never removes them from that file.
+   */
   readonly parameters?: Parameters;
-  /** The member takes over the PostgreSQL that runs in its data directory. Absent: initdb creates a new one. */
+  /**
+   * If true, the member adopts the PostgreSQL that runs in its data directory. If absent, `initdb` creates a
+   * new one.
+   */
   readonly isExisting?: true;
-  /** What that server and its standbys need no more. Absent: nothing. */
+  /**
+   * The replication slots that the adopted server and its standbys no longer need. Absent if there are none.
+   */
   readonly formerSlots?: readonly FormerSlot[];
 }
 
-/** The synchronous standbys: `k` of them must have flushed a commit before it is acknowledged. */
+/**
+ * A set of synchronous standbys. `k` of them must have flushed a commit before the commit is acknowledged.
+ */
 export interface Cohort {
   readonly standbyIds: readonly MemberId[];
   readonly k: number;
-  /** Asynchronous: k is 0, and the primary acknowledges commits alone while it holds a lease. Absent: synchronous. */
+  /**
+   * True for asynchronous replication, in which `k` is 0 and the primary acknowledges commits by itself while
+   * it holds a lease.
+   */
   readonly isLeased?: boolean;
   /**
-   * The rule is from an earlier epoch. Every member that has all WAL up to the start of the present epoch has its
-   * commits, too. Absent: it is not.
+   * True if this set is inherited from an earlier epoch. Any member that has all WAL up to the start of the
+   * present epoch also has the commits that were acknowledged under this set.
    */
   readonly isOfBefore?: boolean;
 }
 
-/** Identifies a cohort: the `number`th announcement of an epoch. 0: the epoch's first cohort. */
+/**
+ * Identifies a set of synchronous standbys by its epoch and its number within that epoch. The epoch's first
+ * set has the number 0, and each announced change adds one.
+ */
 export interface CohortName {
   readonly epoch: Epoch;
   readonly number: number;
 }
 
-/** The time of one primary (`roadmap/0002-failover.md`). */
+/** The state of an epoch, which is one primary's term of office (`roadmap/0002-failover.md`). */
 export interface Reign {
   readonly epoch: Epoch;
   readonly primaryId: MemberId;
-  /** The end of the appointed member's WAL when it was chosen. Null for the first epoch. */
+  /** The end of the primary's WAL at the time when it was chosen. Null for the first epoch. */
   readonly appointedAt: Position | null;
   readonly appointedAtWallMs: number;
   readonly reason: string;
+  /** The settled synchronous standbys of this epoch. */
   readonly cohort: Cohort;
   /**
-   * The announced synchronous standbys. While this is set, the primary may use either rule, so an end of the epoch
-   * must satisfy both.
+   * The synchronous standbys that have been announced but are not settled yet. While this is set, the primary
+   * may acknowledge commits under either `cohort` or `pendingCohort`, so a failover must satisfy both.
    */
   readonly pendingCohort: Cohort | null;
-  /** The number of announcements in this epoch. Absent: none. */
+  /** How many changes of the synchronous standbys were announced in this epoch. Absent if there were none. */
   readonly cohortNumber?: number;
   /**
-   * Earlier rules that still count, including those that were announced in this epoch and replaced. A commit that was
-   * acknowledged before the appointment is certainly on the present primary, but perhaps not on its standbys yet.
-   * Until enough of them have caught up, an end of the epoch must satisfy the old rules too, or find a member with
-   * everything that the primary had at its appointment.
+   * The earlier sets of synchronous standbys that a failover must still consider, including sets that were
+   * announced in this epoch and then replaced.
+   *
+   * A commit that was acknowledged before the appointment is certainly on the present primary, but perhaps
+   * not yet on its standbys. Until enough standbys have caught up, a failover must satisfy the earlier sets
+   * too, or find a member with all the WAL that the primary had at its appointment.
    */
   readonly inheritedRules: readonly Cohort[];
-  /** Where this cluster took over from a primary elsewhere, or from restored data (`site/takeover-point.ts`). Absent: it never has. */
+  /**
+   * The WAL position at which this cluster took over from a remote primary, or from restored data
+   * (`site/takeover-point.ts`). Absent if it never did.
+   */
   readonly tookOverAt?: EpochPosition & { readonly isRestored?: true };
-  /** The highest timeline that an earlier appointment may have begun. Absent: none above `appointedAt`, or below feature level 7. */
+  /**
+   * The highest timeline that a previously appointed primary may have started. Absent if that is not above
+   * the timeline of `appointedAt`, or below feature level 7.
+   */
   readonly takenTimeline?: TimelineId;
   /** The epochs that wrote the timelines in this epoch's history. */
   readonly timelines: readonly TimelineEpoch[];
-  /** The epoch's timeline. Null until the promotion was seen. */
+  /** The epoch's timeline and its ancestors. Null until the leader has seen the promotion. */
   readonly lineage: Lineage | null;
-  /** Set when the epoch is ending: standbys pledge, and the next step is an appointment. */
+  /** Set once the epoch is ending. The standbys then pledge, and the next step is to appoint a successor. */
   readonly fence: Fence | null;
   /**
-   * The longest lease that was allowed during this epoch, if the settings allow only a shorter one now. Absent: they
-   * do not.
+   * The longest lease that was allowed during this epoch. It is set only if the present settings allow only a
+   * shorter lease.
    */
   readonly leaseMsMax?: number;
   /**
-   * The group was recovered from a member that may not know all of this epoch, so only an operator can end it.
-   * Absent: it was not.
+   * True if the Raft group was recovered from a member that may not know everything about this epoch. Only an
+   * operator can then end the epoch.
    */
   readonly isAbandoned?: boolean;
   /**
-   * A recovery ends this epoch for the member that the state named as primary, of this epoch, and no operator has asked
-   * for that. Absent: an operator has, or no recovery ends it.
+   * The last epoch that the state knew before a recovery, in which the surviving member was the primary. It
+   * is set only if the recovery ends this epoch in favour of that member without an operator having asked for
+   * that.
    */
   readonly knownEpoch?: Epoch;
-  /** The epochs of this history that went on under another number, oldest first. Absent: none did. */
+  /**
+   * The epochs in this history that continued under another number after a recovery, oldest first. Absent if
+   * there are none.
+   */
   readonly renumbered?: readonly Renumbering[];
-  /** The latest clean end after which the primary may start again in this epoch. Absent: there was none. */
+  /**
+   * The latest clean shutdown after which the primary may start again in this epoch. Absent if there was
+   * none.
+   */
   readonly resume?: Resume;
   /**
-   * Segments before this position have vanished from a running primary, so standbys may have confirmed zeros in their place. Only a replay up to
-   * here shows that a member has that WAL. Absent: none have, or below feature level 8.
+   * Set if WAL segments before this position have vanished from a running primary, so that standbys may have
+   * confirmed zeros instead of WAL. Only a replay up to this position proves that a member has that WAL. The
+   * field needs feature level 8.
    */
   readonly doubtedLsn?: Lsn;
 }
 
-/** One process of the primary's member may start its server from one shutdown checkpoint (`decision/members/resume.ts`). */
+/**
+ * The permission for one process (`bootId`) of the primary's member to start its server as primary from one
+ * shutdown checkpoint (`decision/members/resume.ts`).
+ */
 export interface Resume {
   readonly fromLsn: Lsn;
   readonly bootId: string;
   readonly atMs: number;
-  /** The server was seen to run. Data that still ends at `fromLsn` is a snapshot. */
+  /**
+   * True once the server has been seen running. Data that still ends at `fromLsn` after that must come from a
+   * snapshot.
+   */
   readonly isUsed: boolean;
 }
 
-/** A primary ran on through a recovery. Hosts that were left behind know its WAL up to `timeline` as that of epoch `from`. */
+/**
+ * Records that a primary kept running through a recovery, which changed the number of its epoch. Hosts that
+ * missed the recovery still attribute its WAL, up to `timeline`, to the epoch `from`.
+ */
 export interface Renumbering {
   readonly from: Epoch;
   readonly to: Epoch;
@@ -422,47 +587,64 @@ export interface Renumbering {
 
 export interface Fence {
   readonly reason: string;
-  /** The target of a switchover. It is chosen if it has every commit. */
+  /**
+   * The preferred successor, such as the target of a switchover. This member is chosen if it has every
+   * commit.
+   */
   readonly preferredId: MemberId | null;
   readonly fencedAtWallMs: number;
 }
 
-/** The timeline of an epoch, and where the earlier timelines ended. */
+/** The timeline of an epoch, and the positions at which the earlier timelines ended. */
 export interface Lineage {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
 }
 
-/** See `histories.ts`. */
+/** A timeline history that the cluster has abandoned, for example in a restore (see `histories.ts`). */
 export interface ReplacedHistory extends Lineage {
-  /** It was the cluster's until then, by the leader's wall clock. */
+  /** The time until which this was the cluster's history, by the leader's wall clock. */
   readonly untilMs: number;
-  /** It was given up for the other site's history, and has taken timeline numbers up to this one. Absent: it was not. */
+  /**
+   * Set if this history was abandoned in favour of the other site's. The value is the highest timeline number
+   * that this cluster had taken by then.
+   */
   readonly givenUpTo?: TimelineId;
 }
 
 /**
- * A switchover until the old primary has stopped: it writes a checkpoint, and shuts down cleanly while the standbys
- * still receive. Then the epoch ends and the target is appointed, as after a crash.
+ * The state of a switchover until the old primary has stopped. The primary writes a checkpoint, and shuts
+ * down cleanly while the standbys still receive its WAL. Then the epoch ends and the target is appointed, as
+ * after a crash.
  */
 export interface Switchover {
   readonly operationId: string;
   readonly epoch: Epoch;
   readonly targetId: MemberId;
-  /** The other site is to take over, and the target is the primary itself, in case it does not. `mark`: of its timeline. `slots`: as in `Offer`. */
+  /**
+   * Set for a site switchover. `targetId` is then the present primary itself, in case the other site does not
+   * take over. `mark` is the fingerprint of the primary's timeline, and `slots` lists the logical slots that
+   * the next primary must have (see `Offer`).
+   */
   readonly toSite?: { readonly mark: string | null; readonly slots?: readonly string[] };
-  /** Transactions that outlast the pause of the poolers fail. Absent: the switchover does. */
+  /**
+   * If true, transactions that outlast the pause of the poolers fail. If absent, such transactions make the
+   * switchover fail instead.
+   */
   readonly interrupts?: true;
 }
 
 export interface Operation {
   readonly id: string;
   readonly kind: OperationKind;
-  /** The member that the operation is about. For an operation on all members: the one that got the request. */
+  /**
+   * The member that the operation is about. For an operation on all members, this is the member that received
+   * the request.
+   */
   readonly memberId: MemberId;
   /**
-   * For a switchover: the primary and the epoch that end. Absent: another operation, or one from before feature level
-   * 4.
+   * The primary and the epoch that a switchover ends. Absent for other operations, and for switchovers from
+   * before feature level 4.
    */
   readonly handsOver?: { readonly primaryId: MemberId; readonly epoch: Epoch };
   readonly by: string;
@@ -470,43 +652,53 @@ export interface Operation {
   readonly finishedAtMs: number | null;
   readonly status: "running" | "succeeded" | "failed";
   readonly phase: string;
-  /** Who has cancelled this work on a host. It may have succeeded all the same. Absent: nobody. */
+  /**
+   * Who has cancelled this operation on a host. The operation may have succeeded nevertheless. Absent if
+   * nobody has cancelled it.
+   */
   readonly cancelledBy?: string;
   /** The log of the operation, oldest first, up to a limit. */
   readonly log: readonly OperationLine[];
 }
 
-/** How long a primary may run after its last proof of contact with the leader. */
+/**
+ * Returns the duration of a lease, which is how long a primary may run after its last proof of contact with
+ * the leader.
+ */
 export function leaseMsOf(state: Pick<ClusterState, "spec">): number {
   return patienceOf(state.spec).leaseMs;
 }
 
-/** The longest possible lease of the present epoch. Shorter settings do not shorten a lease that was given before. */
+/**
+ * Returns the longest lease that is possible in the present epoch. Shortening the setting does not shorten a
+ * lease that was already granted.
+ */
 export function longestLeaseMs(state: ClusterState): number {
   return Math.max(leaseMsOf(state), state.reign?.leaseMsMax ?? 0);
 }
 
-/** Undefined: there is no member with this id. */
+/** Returns undefined if no member has this id. */
 export function memberById(state: Pick<ClusterState, "members">, id: MemberId): Member | undefined {
   return state.members.find((member) => member.id === id);
 }
 
-/** Undefined: there is no member with this name. */
+/** Returns undefined if no member has this name. */
 export function memberByName(state: ClusterState, name: string): Member | undefined {
   return state.members.find((member) => member.name === name);
 }
 
-/** The name of a present or removed member; its id if it is unknown. */
+/** Returns the name of a present or removed member, or the id itself if the member is unknown. */
 export function memberName(state: ClusterState, id: MemberId): string {
   return memberById(state, id)?.name ?? removedById(state, id)?.name ?? id;
 }
 
-/** The parts of the state with the members' names. */
+/** The parts of the cluster state that determine the members' names. */
 export type NamedMembers = Pick<ClusterState, "members" | "removed" | "featureLevel">;
 
 /**
- * The `application_name` under which a member's PostgreSQL receives WAL. PostgreSQL counts acknowledgements by this
- * name, so it must not be one that a subscription or a backup could have by chance.
+ * Returns the `application_name` under which a member's PostgreSQL receives WAL. PostgreSQL attributes
+ * acknowledgements by this name, so it must not be a name that a subscription or a backup could have by
+ * chance.
  */
 export function standbyNameOf(state: NamedMembers, id: MemberId): string {
   const known = memberById(state, id) ?? removedById(state, id);
@@ -518,30 +710,42 @@ function removedById(state: NamedMembers, id: MemberId): RemovedMember | undefin
   return state.removed?.find((removed) => removed.id === id);
 }
 
-/** The epoch still needs this member: it is the primary, or a commit may depend on its acknowledgement. */
+/**
+ * Checks whether the present epoch still needs this member, because it is the primary or because a commit may
+ * depend on its acknowledgement.
+ */
 export function isNamedByReign({ reign }: ClusterState, id: MemberId): boolean {
   if (reign === null) return false;
   return reign.primaryId === id || rulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
 }
 
-/** Identifies the epoch's newest cohort. Two cohorts of an epoch can have the same standbys. */
+/**
+ * Returns the id of the epoch's newest set of synchronous standbys. An id is needed because two sets in one
+ * epoch can have the same standbys.
+ */
 export function newestCohort({ epoch, cohortNumber = 0 }: Reign): CohortName {
   return { epoch, number: cohortNumber };
 }
 
-/** Every rule by which a commit may have been acknowledged. An end of the epoch must satisfy all of them. */
+/**
+ * Returns every set of synchronous standbys under which a commit may have been acknowledged. A failover must
+ * satisfy all of them.
+ */
 export function rulesOf(reign: Reign): readonly Cohort[] {
   const { inheritedRules, cohort, pendingCohort } = reign;
   return pendingCohort === null ? [...inheritedRules, cohort] : [...inheritedRules, cohort, pendingCohort];
 }
 
-/** The present step of a planned restart, if it is about this member. */
+/** Returns the present step of a planned restart if that step concerns this member, and null otherwise. */
 export function restartStepOf(state: ClusterState, memberId: MemberId): RestartStep | null {
   const step = state.restart?.step ?? null;
   return step?.memberId === memberId ? step : null;
 }
 
-/** The planned restart of the present primary in place. Null: there is none. */
+/**
+ * Returns the present step of a planned restart if that step restarts the present primary in place, and null
+ * otherwise.
+ */
 export function inPlaceStep(state: ClusterState): RestartStep | null {
   const step = state.restart?.step ?? null;
   const { reign } = state;

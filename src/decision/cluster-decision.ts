@@ -3,15 +3,19 @@ import type { Change } from "../cluster/command.ts";
 import type { HandOverQuestion } from "./cluster-view.ts";
 import type { Reason } from "./reasons.ts";
 
-/** The leader's next step: one thing at a time. To hold is a decision too. */
+/** The leader's next step. The leader does one thing at a time, and waiting (a hold) is a decision too. */
 export type ClusterDecision =
   | { readonly kind: "propose"; readonly change: Change; readonly reason: Reason }
   | { readonly kind: "transfer-leadership"; readonly to: MemberId; readonly reason: Reason }
   /**
-   * The hook before-switchover on the primary's host must answer first. The answer comes with a later view, and nothing waits for it.
+   * The `before-switchover` hook on the primary's host must approve first. The leader does not block on the
+   * hook, whose answer arrives in a later view.
    */
   | { readonly kind: "ask-hand-over"; readonly question: HandOverQuestion; readonly reason: Reason }
-  /** Nothing now. `atMs`: look again then, even without a change. */
+  /**
+   * The leader does nothing for now. If `atMs` is set, the leader decides again at that time even if nothing
+   * has changed.
+   */
   | {
       readonly kind: "hold";
       readonly reason: Reason;
@@ -21,12 +25,12 @@ export type ClusterDecision =
 
 export type Hold = Extract<ClusterDecision, { kind: "hold" }>;
 
-/** Proposes this change next, with its reason. */
+/** Returns the decision to propose this change, with its reason. */
 export function propose(change: Change, reason: Reason): ClusterDecision {
   return { kind: "propose", change, reason };
 }
 
-/** Proposes the end of an operation, with the last line of its log. */
+/** Returns the decision to finish an operation, with the last line of its log. */
 export function finish(
   operationId: string,
   status: "succeeded" | "failed",
@@ -36,16 +40,16 @@ export function finish(
   return propose({ kind: "finish-operation", operationId, status, message }, reason);
 }
 
-/** Proposes the next phase of an operation, with a line for its log. */
+/** Returns the decision to move an operation to its next phase, with a line for its log. */
 export function progress(operationId: string, phase: string, message: string): ClusterDecision {
   return propose({ kind: "progress-operation", operationId, phase, message }, "operation-progress");
 }
 
 /**
- * Proposes nothing now.
- *
- * @param detail more than the reason says, for people: usually names.
- * @param atMs when to look again without a change, by the monotonic clock; null: only after a change.
+ * Returns the decision to wait.
+ * @param detail a text for people that adds to the reason, usually the names of members.
+ * @param atMs when to decide again even if nothing changes, by the monotonic clock. If null, the leader
+ * decides again only after a change.
  */
 export function hold(reason: Reason, detail: string | null = null, atMs: number | null = null): Hold {
   return { kind: "hold", reason, detail, atMs };

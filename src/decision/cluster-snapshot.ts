@@ -14,7 +14,10 @@ import { keepsAllOut } from "../cluster/status/refusal.ts";
 import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
-/** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */
+/**
+ * The cluster state and the members' statuses at one moment. Every read of the API is a pure function of this
+ * snapshot.
+ */
 export interface ClusterSnapshot {
   readonly selfId: MemberId;
   readonly selfStatus: MemberStatus | null;
@@ -24,17 +27,29 @@ export interface ClusterSnapshot {
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly nowMs: number;
   readonly nowWallMs: number;
-  /** How far this member, as leader, saw the primary write. A leader that holds a failover because of it is to explain that, too. */
+  /**
+   * The highest LSN that this member, as leader, has seen the primary write. A leader that holds a failover
+   * because of this position needs it to explain the hold.
+   */
   readonly seenLsn?: Lsn | null;
-  /** With `init = "auto"`: what this host waits for, as a clause. Absent: people form and initialize the cluster. */
+  /**
+   * With `init = "auto"`, a clause that says what the automatic bootstrap is waiting for on this host. Absent
+   * if operators form and initialize the cluster.
+   */
   readonly founding?: string;
-  /** When this member saw the primary at which position. Absent: this snapshot is not for the API, which alone shows a lag in time. */
+  /**
+   * The times at which this member saw the primary reach each WAL position. Only snapshots for the API have
+   * them, because only the API shows lag as a time.
+   */
   readonly walTimes?: Pick<WalTimes, "ageBeyondMs"> | null;
-  /** The others have told this member that it is removed, and it is about to exit. Absent or null: they have not. */
+  /** Set if the other members have informed this member that it was removed, so that it is about to exit. */
   readonly ownRemoval?: { readonly isErased: boolean } | null;
 }
 
-/** The view of a leader in this member's place. For facts that only a leader knows, it has the most careful value. */
+/**
+ * Returns the view that this member would have as the leader. Facts that only a leader knows get their most
+ * cautious value.
+ */
 export function viewOf(snapshot: ClusterSnapshot): ClusterView {
   const { state, selfId, observations, raft, nowMs, nowWallMs, seenLsn = null } = snapshot;
   const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
@@ -45,7 +60,7 @@ export function viewOf(snapshot: ClusterSnapshot): ClusterView {
     voterIds: raft.voterIds,
     nowMs,
     nowWallMs,
-    // Silence counts from when a member was last heard, whoever leads.
+    // A member's unresponsiveness is measured from the last contact with it, whichever member is the leader.
     leadingSinceMs: Number.NEGATIVE_INFINITY,
     reignSinceMs: Number.NEGATIVE_INFINITY,
     fenceSinceMs: null,
@@ -56,13 +71,16 @@ export function viewOf(snapshot: ClusterSnapshot): ClusterView {
   };
 }
 
-/** The latest status of a member; for this member its own. */
+/** Returns the latest known status of a member. For this member itself, that is its local status. */
 export function statusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
   if (id === snapshot.selfId && snapshot.selfStatus !== null) return snapshot.selfStatus;
   return snapshot.observations.get(id)?.status ?? null;
 }
 
-/** Whether the last status of a member may be outdated, because the member cannot be reached. */
+/**
+ * Checks whether a member's last status may be outdated, because the connection to the member is down or has
+ * broken since.
+ */
 export function isUnreachable(
   snapshot: Pick<ClusterSnapshot, "selfId" | "observations">,
   id: MemberId,
@@ -72,7 +90,10 @@ export function isUnreachable(
   return observation !== undefined && (!observation.isConnected || observation.isPast === true);
 }
 
-/** The appointed primary's status; null unless its PostgreSQL has left recovery. */
+/**
+ * Returns the PostgreSQL status of the appointed primary, or null unless that member is reachable and its
+ * PostgreSQL has left recovery.
+ */
 export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
   const { reign } = snapshot.state;
   if (reign === null || isUnreachable(snapshot, reign.primaryId)) return null;
@@ -81,7 +102,11 @@ export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
   return postgres?.kind === "primary" ? postgres : null;
 }
 
-/** The standbys that stream, and acknowledge commits or would if another one went: one that is unfit is left out only while others are there. */
+/**
+ * Returns the streaming standbys that acknowledge commits, or that would do so if another standby were lost.
+ * The second group consists of unfit standbys, which are left out of the synchronous standbys only while
+ * enough others are available.
+ */
 export function ableToAcknowledge(
   snapshot: ClusterSnapshot,
   { cohort, primaryId }: Reign,
@@ -97,7 +122,7 @@ export function ableToAcknowledge(
   return streamingOf(state, { ...cohort, standbyIds: able.map(({ id }) => id) }, primary);
 }
 
-/** The standbys of the cohort that say themselves that they receive from the primary. */
+/** Returns the synchronous standbys whose own statuses show that they stream from the primary. */
 function streamingFrom(snapshot: ClusterSnapshot, { epoch, cohort }: Reign): readonly MemberId[] {
   return cohort.standbyIds.filter((id) => {
     const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
@@ -108,7 +133,7 @@ function streamingFrom(snapshot: ClusterSnapshot, { epoch, cohort }: Reign): rea
   });
 }
 
-/** Whether a write would be accepted and acknowledged now, and why or why not. */
+/** Determines whether a write would be accepted and acknowledged now, and gives the reason for people. */
 export function writability(snapshot: ClusterSnapshot): {
   readonly isWritable: boolean;
   readonly reason: string;
@@ -170,7 +195,10 @@ export function writability(snapshot: ClusterSnapshot): {
   };
 }
 
-/** How far the primary has written; of a cluster that follows, as its head has last seen it. Null: it is not seen. */
+/**
+ * Returns the LSN up to which the primary has written, or null if that is not known. In a standby cluster,
+ * this is the remote primary's position as the standby leader last saw it.
+ */
 export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
   const { following } = snapshot.state;
   if (following == null) return seenPrimary(snapshot)?.writtenLsn ?? null;
@@ -181,7 +209,10 @@ export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
     : (Math.max(seenLsn, head.postgres.receivedLsn) as Lsn);
 }
 
-/** How many bytes of the primary's WAL a standby is missing; null if one position is unknown. */
+/**
+ * Returns how far a standby lags behind the primary, in bytes of WAL and in time. Returns null if either
+ * position is unknown.
+ */
 export function lagOf(
   snapshot: ClusterSnapshot,
   status: MemberStatus | null,
@@ -189,7 +220,8 @@ export function lagOf(
   const newestLsn = newestLsnOf(snapshot);
   if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
   const { receivedLsn, replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
-  // The lag in time is the age of the oldest WAL that was not replayed at the standby's last report, so it is 0 behind an idle primary.
+  // The lag in time is the age of the oldest WAL that the standby had not replayed at its last status. So the
+  // lag is 0 behind an idle primary.
   const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
   return {
     replayedMs: Math.max(0, Math.round(snapshot.walTimes?.ageBeyondMs(replayedLsn, atMs) ?? 0)),
@@ -198,15 +230,15 @@ export function lagOf(
   };
 }
 
-/** What the Raft leader reports about its decisions. Null: unknown here. */
+/** Returns what the Raft leader reports about its decisions, or null if this member does not know. */
 export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
   const { leaderId } = snapshot.raft;
   return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
 }
 
 /**
- * The advice for a cluster that has no primary yet, without a full stop. `guacamole init` is right only if it would work, and nobody
- * else runs it.
+ * Returns advice, without a full stop, for a cluster that has no primary yet. The advice is `guacamole init`
+ * only if that command would work and no automatic bootstrap will run it.
  */
 export function firstStep(snapshot: ClusterSnapshot): string {
   const { state, founding } = snapshot;

@@ -18,77 +18,118 @@ export interface ClusterView extends Pick<Hosts, "lastReports"> {
   readonly selfId: MemberId;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly voterIds: readonly MemberId[];
-  /** By the monotonic clock, like all times here. */
+  /**
+   * The present time by the monotonic clock, which all times in this view use unless their name says
+   * otherwise.
+   */
   readonly nowMs: number;
-  /** The wall clock, only for times that people have set. */
+  /** The present time by the wall clock, which is only for comparisons with times that people have set. */
   readonly nowWallMs: number;
   readonly leadingSinceMs: number;
   /** When this member first saw the present epoch. */
   readonly reignSinceMs: number;
-  /** When this member first saw the fence of the present epoch. Null: there is none. */
+  /** When this member first saw the fence of the present epoch. Null if the epoch is not fenced. */
   readonly fenceSinceMs: number | null;
-  /** When this member first saw the previous epoch's fence. Null: it did not. */
+  /** When this member first saw the fence of the previous epoch. Null if it did not see that fence. */
   readonly lastFenceSinceMs: number | null;
-  /** The primary may hold a lease until then (`lease.ts`). */
+  /** The time until which the primary may hold a lease (`lease.ts`). */
   readonly leaseUntilMs: number;
-  /** The highest position that the primary was seen to have written in this epoch. Null: it was not seen. */
+  /** The highest LSN that the primary was seen to have written in this epoch. Null if none was seen. */
   readonly primaryLsn: Lsn | null;
-  /** The previous leader, if this member knows it: its silence counts from its last heartbeat. */
+  /**
+   * The previous leader, if this member knows it. That member's unresponsiveness is measured from its last
+   * heartbeat, not from the election.
+   */
   readonly formerLeaderId: MemberId | null;
-  /** When standbys were last seen to stream from a primary whose member was silent. Absent or null: never. */
+  /**
+   * When standbys were last seen streaming from a primary whose member was unresponsive. Absent or null if
+   * that never happened.
+   */
   readonly streamedAtMs?: number | null;
-  /** When the ports of the primary's member and of its PostgreSQL both refused this member. Absent or null: they did not. */
+  /**
+   * When the ports of the primary's member and of its PostgreSQL both refused a connection from this member.
+   * Absent or null if they did not.
+   */
   readonly refusedAtMs?: number | null;
-  /** When this leader first saw the present epoch accept writes. Absent or null: it has not yet. */
+  /**
+   * When this leader first saw the present epoch's primary accept writes. Absent or null if it has not seen
+   * that yet.
+   */
   readonly writableSeen?: WritableSeen | null;
-  /** When this leader first saw the other site's offer. Absent or null: there is none to decide. */
+  /**
+   * When this leader first saw the other site's offer of the primary role in a site switchover. Absent or
+   * null if there is no offer to decide on.
+   */
   readonly offerSinceMs?: number | null;
-  /** The answer of the hook before-switchover. Absent or null: it was not asked. */
+  /** The call of the `before-switchover` hook, with its answer. Absent or null if the hook was not called. */
   readonly handOver?: HandOver | null;
-  /** How long the present step of a planned restart has taken, as this leader saw it. Absent: none was seen. */
+  /**
+   * How long the present step of a planned restart has taken, as this leader has observed it. Absent if it
+   * has observed no step.
+   */
   readonly restartSeen?: RestartSeen;
-  /** For how long operations have not advanced. Absent: none was seen. */
+  /** For how long each running operation has made no progress. Absent if the leader has observed none. */
   readonly waitsSeen?: WaitsSeen;
-  /** The replay of the appointed member before it opens. Absent or null: none was seen. */
+  /**
+   * The replay progress of the appointed member until its promotion completes. Absent or null if none was
+   * observed.
+   */
   readonly replaySeen?: ReplaySeen | null;
-  /** The members of the preferred zone to which the primary could return. Absent: none was seen. */
+  /** The members in the preferred zone to which the primary could fail back. Absent if none was observed. */
   readonly ableSeen?: readonly AbleSeen[];
-  /** This leader's latest looks at the facts of a price. Absent: none. */
+  /**
+   * This leader's latest lookups of the facts that determine the impact of a change of primary. Absent if
+   * there are none.
+   */
   readonly priceLooks?: readonly PriceLook[];
-  /** The last reports of this epoch's primary and the one before. Absent: none was seen. */
+  /** The last statuses of this epoch's primary and of the previous primary. Absent if none was received. */
   readonly primariesSeen?: readonly PrimarySeen[];
 }
 
-/** Since when this leader has seen that a member could take over. */
+/** Records since when this leader has seen that a member could take over in a failback. */
 export interface AbleSeen {
   readonly memberId: MemberId;
-  /** The epoch, and the member's server instance. */
+  /**
+   * A key made of the epoch and the member's server instance. When the key changes, the member's time starts
+   * again.
+   */
   readonly stage: string;
   readonly sinceMs: number;
-  /** The same moment, for people. */
+  /** The same moment as `sinceMs` by the wall clock, to be shown to people. */
   readonly sinceWallMs: number;
 }
 
-/** Each purpose has its own look: tables that were empty for the history may have rows a second later. */
+/**
+ * One lookup of the facts that determine the impact of a change of primary. Each purpose (`key`) has its own
+ * lookup, because tables that were empty when they were checked for the failover history may have rows a
+ * second later.
+ */
 export interface PriceLook {
   readonly key: string;
-  /** When the answer came. */
+  /** When the result of the lookup arrived. */
   readonly atMs: number;
   readonly facts: PriceFacts;
 }
 
-/** The last report of a primary. Every member keeps those of two epochs: it may lead when that primary is gone. */
+/**
+ * The last status of an epoch's primary. Every member retains these for two epochs, because it may become the
+ * leader after that primary is gone.
+ */
 export interface PrimarySeen {
   readonly epoch: Reign["epoch"];
   readonly status: MemberStatus;
 }
 
+/** Records when the leader first saw an epoch's primary accept writes. */
 export interface WritableSeen {
   readonly epoch: Reign["epoch"];
   readonly atMs: number;
 }
 
-/** Whether the primary's host allows a switchover to this member. */
+/**
+ * The request to the `before-switchover` hook on the primary's host, which asks whether a switchover to
+ * `targetId` is allowed.
+ */
 export interface HandOverQuestion {
   readonly scheduleId: string;
   readonly primaryId: MemberId;
@@ -97,13 +138,16 @@ export interface HandOverQuestion {
 
 export interface HandOver {
   readonly question: HandOverQuestion;
-  /** Null: the hook still runs. The error is its reason for a refusal. */
+  /**
+   * The hook's answer, or null while the hook is still running. An error is the hook's reason for refusing.
+   */
   readonly answer: Result<null, string> | null;
 }
 
 /**
- * How long a member has been silent. A new leader counts from its election, because nobody had a reason to talk to it before. The
- * exception is the previous leader, whose silence it noticed itself.
+ * Returns for how long the leader has had no contact with a member. A new leader measures from its election
+ * at the earliest, because members had no reason to contact it before. The exception is the previous leader,
+ * whose missing heartbeats this member noticed itself.
  */
 export function silentMs(view: ClusterView, id: MemberId): number {
   if (id === view.selfId) return 0;
@@ -112,17 +156,26 @@ export function silentMs(view: ClusterView, id: MemberId): number {
   return view.nowMs - countedFromMs;
 }
 
-/** The member was heard recently enough to rely on its status. */
+/**
+ * Checks whether the last contact with the member is within the heartbeat timeout, so that its status can be
+ * relied on.
+ */
 export function isHeard(view: ClusterView, id: MemberId): boolean {
   return view.observations.has(id) && silentMs(view, id) < view.state.spec.timing.suspectMs;
 }
 
-/** Undefined: the member was not heard recently enough to rely on its status. */
+/**
+ * Returns the member's status, or undefined if the last contact with the member is too old to rely on that
+ * status.
+ */
 export function statusIfHeard(view: ClusterView, id: MemberId): MemberStatus | undefined {
   return isHeard(view, id) ? view.observations.get(id)?.status : undefined;
 }
 
-/** The standby status of a member that is heard and whose data is known, or null. */
+/**
+ * Returns the member's standby status if the member is responsive and there is no doubt about its data
+ * (`known-data.ts`). Returns null otherwise.
+ */
 export function heardStandby(view: ClusterView, id: MemberId): StandbyStatus | null {
   const postgres = view.observations.get(id)?.status.postgres;
   return isHeard(view, id) && postgres?.kind === "standby" && doubtOfMember(view, id) === null
@@ -130,7 +183,10 @@ export function heardStandby(view: ClusterView, id: MemberId): StandbyStatus | n
     : null;
 }
 
-/** Whether the member could pledge now: its supervisor answers, and the disk of its pledges accepts writes. */
+/**
+ * Checks whether the member could pledge now, which requires that its supervisor answers and that the disk on
+ * which pledges are stored accepts writes.
+ */
 export function couldPledge(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
   if (status === undefined || !isHeard(view, id)) return false;
@@ -140,32 +196,35 @@ export function couldPledge(view: ClusterView, id: MemberId): boolean {
   return isAnswered && waitingMs < failoverOf(view.state.spec).diskStallMs;
 }
 
-/** The address of a member's PostgreSQL. Null if it is no member. */
+/** Returns the address of a member's PostgreSQL, or null if no member has this id. */
 export function postgresAddress(state: ClusterState, id: MemberId): string | null {
   return memberById(state, id)?.postgresAddress ?? null;
 }
 
-/** All members except witnesses. */
+/** Returns all members except witnesses. */
 export function dataMembers(state: ClusterState): readonly Member[] {
   return state.members.filter(({ kind }) => kind === "data");
 }
 
-/** Data members that are not being removed. */
+/** Returns the data members that are not being removed. */
 export function stayingDataMembers(state: ClusterState): readonly Member[] {
   return dataMembers(state).filter(({ isLeaving }) => !isLeaving);
 }
 
-/** Data members whose PostgreSQL should run. */
+/** Returns the data members whose PostgreSQL should run. */
 export function runningDataMembers(state: ClusterState): readonly Member[] {
   return dataMembers(state).filter(shouldRun);
 }
 
-/** The member's host is under maintenance. */
+/** Checks whether the member's host is under maintenance. */
 export function isHostAway(state: ClusterState, id: MemberId): boolean {
   return memberById(state, id)?.stopped?.isHostAway === true;
 }
 
-/** An operation will clone the member again, and has not started yet. What it streams now is old data. */
+/**
+ * Checks whether an operation will clone the member again and has not replaced its data yet. Whatever the
+ * member streams meanwhile goes into the old data.
+ */
 export function isAboutToBeReplaced(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
   return isToBeReplaced(memberById(view.state, id), status?.promises.dataId, status?.isRebuilt === true);

@@ -8,7 +8,10 @@ import { chooseCloneSource } from "./replication/clone-source.ts";
 import { mayCopyFeeder, seenSource } from "./site/follow-source.ts";
 import { forkCare } from "./site/keep-followed-data.ts";
 
-/** Clones from the primary, or waits until it is ready. */
+/**
+ * Plans a clone of this member's data, or waits until a clone is allowed and the primary is ready for it.
+ * @param why the reason for replacing the existing data, or null if the member has no data.
+ */
 export function decideClone(view: MemberView, why: string | null): Plan {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null) return wait("waiting-for-initialization");
@@ -16,11 +19,13 @@ export function decideClone(view: MemberView, why: string | null): Plan {
   if (kept !== null) return kept;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
   if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
-  // A power cut may have undone the last steps of this member's state, such as that it has data, whose volume is only late.
+  // A member that has just started first waits for contact with the leader. A power cut may have undone the
+  // last changes to its copy of the cluster state, such as the record that it has data, and the data volume
+  // may only be mounted late.
   if (view.isUnproven === true) return wait("meeting-others", null, "soon");
   const source = chooseCloneSource(view, reign);
   if ("actions" in source) return source;
-  // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
+  // The supervisor expects the reason on one line, but a message from PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
   const fork = forkToKeep(view, reign);
@@ -40,14 +45,15 @@ export function decideClone(view: MemberView, why: string | null): Plan {
 }
 
 /**
- * The primary runs, and has everything that a clone or a rewind needs: the roles, and a checkpoint on its own
- * timeline.
+ * Checks whether the primary runs and has everything that a clone or a rewind needs, which is the members'
+ * roles and a checkpoint on its present timeline.
  */
 export function isPrimaryReady(view: MemberView, reign: Reign): boolean {
   if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
   const primary = view.primary?.status.postgres;
   if (primary?.kind !== "primary" || reign.lineage === null) return false;
-  // Each attempt begins a new segment there, and fails until a checkpoint succeeds.
+  // After WAL has vanished from the primary, each attempt to copy it starts a new segment there, and fails
+  // until a checkpoint succeeds.
   if (view.primary?.status.reason === "wal-vanished") return false;
   const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
   const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;

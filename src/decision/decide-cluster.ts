@@ -1,7 +1,14 @@
 /**
- * Decides what the leader does next. A pure function of the view, whose `nowMs` is the only time.
+ * Decides what the leader does next. The decision is a pure function of the view, which also supplies the
+ * time. It is one step: a change to propose, a leadership transfer, a call of the `before-switchover` hook,
+ * or a hold with its reason.
  *
- * The order is the priority: first the decision of the cluster's mode (`modeOf`), then the planned work.
+ * The order of the checks is their priority. The decision for the cluster's mode (`modeOf`), which includes
+ * failovers, comes first. Planned work follows only if that decision proposes nothing.
+ *
+ * A failover takes several decisions. The leader fences the epoch, appoints a successor once the pledges show
+ * that it is safe, and then records the promotion. `roadmap/0002-failover.md` explains why that loses no
+ * acknowledged commit, and defines the invariants, such as F6, that the comments cite.
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -81,7 +88,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideUpgrade(view) ??
     decideWayBack(view) ??
     decideOverdue(view, urgent) ??
-    // A scheduled switchover may wait for minutes, so the other work goes on meanwhile.
+    // A scheduled switchover may hold for minutes, so the other work continues meanwhile.
     (scheduled?.kind === "hold" ? null : scheduled) ??
     decideBreakGlassEnd(view) ??
     decideStop(view, urgent) ??
@@ -96,7 +103,10 @@ export function decideCluster(view: ClusterView): ClusterDecision {
   );
 }
 
-/** The last status of a primary that has died since counts, too. So this comes before the choice of a successor. */
+/**
+ * Records the position before which WAL has vanished from the primary's `pg_wal`. The last status of a
+ * primary that has died since is valid evidence too, so this check comes before the choice of a successor.
+ */
 function decideDoubt({ state: { reign, featureLevel }, observations }: ClusterView): ClusterDecision | null {
   if (reign === null || featureLevel < 8) return null;
   const { postgres, promises } = observations.get(reign.primaryId)?.status ?? {};
@@ -107,9 +117,9 @@ function decideDoubt({ state: { reign, featureLevel }, observations }: ClusterVi
 }
 
 /**
- * The target of a switchover was appointed, and replaced before it accepted writes. That ends the switchover as
- * failed, because the next primary is chosen by a failover. If the operation stayed open, it would block its target,
- * or later succeed by accident.
+ * Fails a switchover whose target was appointed, but was replaced before it accepted writes, because a
+ * failover then chooses the next primary. If the operation stayed open, it would block its target, or later
+ * succeed by accident.
  */
 function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   const { reign, switchover, operations } = state;
@@ -125,20 +135,30 @@ function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   return finish(open.id, "failed", message, "switchover-target-lost");
 }
 
-/** Only records the end. Each member ends the access by its own clock. */
+/**
+ * Records that break-glass access has ended. The leader does not enforce the end, because each member revokes
+ * the access by its own clock.
+ */
 function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): ClusterDecision | null {
   const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId);
   const change = decideEnd(state.breakGlass ?? [], primary?.status.breakGlass, nowWallMs);
   return change === null ? null : propose(change, "break-glass-over");
 }
 
+/**
+ * The situation of the cluster, which selects the leader's most urgent decision. `following` is a standby
+ * cluster, and `ceding` is a site that hands the primary role to the other site.
+ */
 type Mode =
   | { readonly kind: "following"; readonly following: Following }
   | { readonly kind: "ceding" | "upgrading" | "changing-primary" | "serving"; readonly reign: Reign }
   | { readonly kind: "initializing"; readonly memberId: Member["id"] }
   | { readonly kind: "uninitialized" };
 
-/** The first that fits. A handover and an upgrade fence the epoch on purpose, so they come before the choice of a successor. */
+/**
+ * Returns the first mode that applies. A site switchover and a major upgrade fence the epoch on purpose, so
+ * they take precedence over the choice of a successor.
+ */
 function modeOf(state: ClusterState): Mode {
   const { following, reign, initialization } = state;
   if (following != null) return { kind: "following", following };
@@ -158,7 +178,7 @@ function decideUrgent(view: ClusterView): ClusterDecision {
       return decideServing(view, mode.reign);
     case "changing-primary":
       return decideChange(view, mode.reign);
-    // A handover or an upgrade that cannot go on leaves an ordinary failover.
+    // If a site switchover or a major upgrade cannot continue, an ordinary failover follows.
     case "ceding":
       return (
         decideCeding(view, mode.reign) ??
@@ -184,8 +204,8 @@ function decideChange(view: ClusterView, reign: Reign): ClusterDecision {
 }
 
 /**
- * While the primary has a problem but still works, other due changes continue, because one of them may solve the problem,
- * for example a standby that becomes synchronous.
+ * Decides while the epoch is not fenced. If the primary has a problem but still works, other pending changes
+ * continue, because one of them may solve the problem, for example by making a standby synchronous.
  */
 function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
   const failover = decideEndOfReign(view, reign);
@@ -196,7 +216,10 @@ function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
   return due.kind === "propose" ? due : failover;
 }
 
-/** The epoch is ending: appoints the next primary as soon as every commit is safe and found. */
+/**
+ * Decides while the epoch is fenced. Appoints the next primary as soon as the old one can acknowledge no more
+ * commits and a member with every acknowledged commit is found.
+ */
 function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
   const succession = chooseSuccessor(view, reign);
   if (succession.kind !== "chosen") return awaitSuccessor(view, reign, succession);
@@ -216,7 +239,7 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
   );
 }
 
-/** Details for the failover history. */
+/** Returns the details of an appointment for the failover history. */
 function tellAppointment(view: ClusterView, reign: Reign, loss: string | null) {
   const positions = dataMembers(view.state).map(({ id, name }) => {
     const status = view.observations.get(id)?.status;
@@ -230,12 +253,17 @@ function tellAppointment(view: ClusterView, reign: Reign, loss: string | null) {
   return { positions, sinceFenceMs, ...(loss === null ? {} : { loss }) };
 }
 
-/** Whole milliseconds since an event. Null: this leader did not see the event itself. */
+/**
+ * Returns the time since `fromMs` in whole milliseconds, or null if this leader did not see the event itself.
+ */
 function since(view: ClusterView, fromMs: number | null): number | null {
   return fromMs === null ? null : Math.max(0, Math.round(view.nowMs - fromMs));
 }
 
-/** Whether the present epoch must end: the primary has stopped for a switchover, or is lost. */
+/**
+ * Decides whether the present epoch must end, because the primary has stopped for a switchover or is lost.
+ * Returns null if the primary is healthy and no switchover is running.
+ */
 function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | null {
   const { switchover } = view.state;
   if (switchover !== null) return decideSwitchover(view, reign, switchover);
@@ -253,9 +281,10 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
 }
 
 /**
- * The primary does not answer, acknowledges commits alone, and standbys still stream from it. Its supervisor stops it
- * when the lease ends. If the supervisor is gone too, the streams are the only sign that the primary still
- * acknowledges commits (F6). Ending the epoch would interrupt them, and hide that.
+ * Holds the failover while the primary acknowledges commits under a lease, its member does not answer, and
+ * standbys still stream from it. The primary's supervisor stops PostgreSQL when the lease expires. If the
+ * supervisor is gone too, the streams are the only evidence that the primary still acknowledges commits
+ * (invariant F6). Fencing the epoch would interrupt the streams, and hide that evidence.
  */
 function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Suspect): ClusterDecision | null {
   if (reason !== "primary-silent-but-streaming" || !isLeasedReign(reign)) return null;
@@ -265,8 +294,8 @@ function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Susp
 }
 
 /**
- * The primary restarts in place, so the leader waits for a while. After that the restart counts as failed, and a
- * failover may follow.
+ * Waits for a limited time while the primary restarts in place. After that time the restart is treated as
+ * failed, and a failover may follow.
  */
 function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | null {
   const step = inPlaceStep(view.state);
@@ -284,7 +313,8 @@ function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecisio
 }
 
 function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchover): ClusterDecision {
-  // Standbys that pledge now would lack its last WAL, and the target might not be the one that has it all.
+  // The fence must wait for the primary's shutdown. Standbys that pledged now would lack the primary's last
+  // WAL, and the target might not be the standby that has all of it.
   if (isShuttingDown(view, reign)) return hold("switchover-stopping");
   const judgement = judgePrimary(view, reign);
   if (judgement.kind === "lost") {
@@ -297,7 +327,7 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
   }
   const giveUp = (reason: string, why: Reason) =>
     propose({ kind: "abort-switchover", operationId: switchover.operationId, reason }, why);
-  // The primary may never learn of the switchover.
+  // The primary's member is unresponsive, so it may never learn of the switchover.
   if (judgement.kind === "suspect" && judgement.reason === "primary-silent-but-streaming")
     return giveUp(`${memberName(view.state, reign.primaryId)} is not responding`, judgement.reason);
   if (switchover.targetId === reign.primaryId) return hold("switchover-stopping");
@@ -310,7 +340,7 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
   return hold("switchover-stopping");
 }
 
-/** initdb's words, in the locale C, for options that no further attempt mends. */
+/** Matches the error messages of `initdb`, in the C locale, for invalid options that no retry can fix. */
 const WRONG_OPTIONS =
   /invalid locale name|is not a valid server encoding|encoding mismatch|requires unsupported encoding|could not find suitable encoding/;
 
@@ -351,18 +381,22 @@ function decideFirstReign(view: ClusterView, memberId: Member["id"]): ClusterDec
   );
 }
 
-/** The data directory stays untouched, and the cluster can be initialized again. */
+/** Fails the initialization. The data directory stays untouched, and the cluster can be initialized again. */
 function giveUpInitialization(view: ClusterView, message: string): ClusterDecision {
   const operationId = view.state.initialization?.operationId;
   if (operationId === undefined) return hold("not-initialized");
   return finish(operationId, "failed", message, "initialization-given-up");
 }
 
-/** The primary is healthy: records progress, adapts the synchronous standbys, and finishes operations. */
+/**
+ * Decides while the primary needs no failover. Records the progress of its promotion, adapts the synchronous
+ * standbys, and finishes operations.
+ */
 function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
   const observation = view.observations.get(reign.primaryId);
   const primary = observation?.status.postgres;
-  // As after a start of all members: it was promoted long ago, and its silence has a limit of its own.
+  // The leader has no status from the primary yet, as after a start of all members. The promotion is already
+  // recorded, so the timeout for an unresponsive primary applies, and not the timeout for a promotion.
   if (observation === undefined && reign.lineage !== null) return hold("primary-silent");
   if (
     observation === undefined ||
@@ -399,7 +433,10 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
   );
 }
 
-/** Records the progress of a failover in its history. */
+/**
+ * Records in the failover history that the new primary accepts writes, and later that all other members have
+ * rejoined.
+ */
 function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
   const record = recordOf(view.state, reign.epoch);
   if (record === undefined) return null;
@@ -418,9 +455,12 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
 }
 
 /**
- * Waits for the promotion. If it stands still, another member is tried, except for the very first primary, which has
- * no alternative. As long as it advances, another member would not be faster: it would have the same work to do. A crash
- * recovery is work that the others do not have.
+ * Waits for the promotion of the appointed member. If the promotion makes no progress, the epoch is fenced so
+ * that another member can be tried. The very first primary is exempt, because it has no alternative.
+ *
+ * While the promotion advances, another member would not be faster, because it would have the same work to
+ * do. But if the server stops during its promotion, the epoch is fenced at once, because the other members
+ * need no crash recovery.
  */
 function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
   if (view.replaySeen?.hasEnded === true && reign.appointedAt !== null && withholdFailover(view) === null) {
@@ -437,6 +477,10 @@ function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
   );
 }
 
+/**
+ * Records that a member's data is ready, once the member is the primary or streams with data that is not
+ * about to be replaced.
+ */
 function decideData(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
   const ready = dataMembers(view.state).find((member) => {
     const { id, data } = member;
@@ -478,7 +522,8 @@ function decideOperation(
       if (state.initialization?.options.isExisting === true)
         return decideTakeoverEnd(view, operation, streams, isCohortComplete(state));
       const waiting = dataMembers(state).filter(({ data }) => data !== "ready");
-      // Only then another member could take over with every acknowledged commit.
+      // The initialization is complete only when another member could take over with every acknowledged
+      // commit.
       if (waiting.length === 0 && isCohortComplete(state))
         return done(`${name} accepts writes, ${dataMembers(state).length - 1} standbys stream`);
       if (waiting.length === 0 || operation.phase === "cloning") return null;
@@ -499,22 +544,25 @@ function decideOperation(
       return isServing
         ? done(`${memberName(state, state.reign?.primaryId ?? operation.memberId)} accepts writes`)
         : null;
-    // This site has the primary again, and has not heard that the other one accepted writes in between.
+    // If the switchover is over, this site has the primary again, without having learnt that the other site
+    // accepted writes in between.
     case "handover":
       return state.switchover === null
         ? done("the other site took over, and has since been replaced by this site", "failed")
         : null;
     case "reinitialize": {
-      // A failover never asks, and a primary's data counts as ready whether it was cloned or not.
+      // A failover does not wait for operations, so the member can become primary first. A primary's data is
+      // recorded as ready whether or not it was cloned, so that must not be taken for success.
       if (state.reign?.primaryId === operation.memberId)
         return done(`${name} has become primary before it streamed from a new copy`, "failed");
       const isReady = state.members.some(({ id, data }) => id === operation.memberId && data === "ready");
       return isReady ? done(`${name} streams`) : null;
     }
-    // `decide-membership.ts` finishes removals, and a recovery is finished from the start.
+    // `decide-membership.ts` finishes removals, and a recovery is already finished when it is recorded.
     case "remove":
     case "recover":
-    // Finished by `decide-restart.ts`, `decide-stop.ts`, `decide-authority.ts` and `decide-upgrade.ts`.
+    // These operations are finished by `decide-restart.ts`, `decide-stop.ts`, `decide-authority.ts` and
+    // `decide-upgrade.ts`.
     case "upgrade":
     case "rollback":
     case "restart":
@@ -527,7 +575,11 @@ function decideOperation(
   }
 }
 
-/** All other members that may be synchronous standbys are, by the configured rule alone. */
+/**
+ * Checks whether every eligible member is a synchronous standby, commits wait for the configured number of
+ * them, and no pending or inherited set applies any more. With asynchronous replication, the epoch must use a
+ * lease instead.
+ */
 function isCohortComplete(state: ClusterState): boolean {
   const { reign, spec, members } = state;
   if (reign === null || reign.pendingCohort !== null || reign.inheritedRules.length > 0) return false;
@@ -546,7 +598,10 @@ function isCohortComplete(state: ClusterState): boolean {
   );
 }
 
-/** Also the leader of a cluster that follows leaves a host under maintenance, whether the source is there or not. */
+/**
+ * Replaces a standby cluster's hold with a leadership transfer if one is due. The leadership must leave a
+ * host under maintenance in a standby cluster too, whether or not the remote primary is reachable.
+ */
 function withLeaderMove(
   view: ClusterView,
   following: Following,
@@ -557,14 +612,22 @@ function withLeaderMove(
   return move?.kind === "transfer-leadership" ? move : otherwise;
 }
 
-/** How long a new leader waits before it moves away from the primary's host. */
+/**
+ * How long a new leader waits before it transfers the leadership away from the primary's host, or from a host
+ * under maintenance.
+ */
 const LEADING_MS_MIN = 2_000;
 
+/**
+ * Transfers the Raft leadership to another voter if the leader is on the primary's host, or on a host under
+ * maintenance.
+ */
 function decideLeaderMove(view: ClusterView, reign: Reign): ClusterDecision | null {
   const isBesidePrimary = reign.primaryId === view.selfId;
   const hasSettledIn = view.nowMs - view.leadingSinceMs >= LEADING_MS_MIN;
   if (!isBesidePrimary && !isHostAway(view.state, view.selfId)) return null;
-  // Nothing is proposed during a transfer, so none goes to a member that is only borne with.
+  // Nothing can be proposed during a transfer. So the target must have had very recent contact with the
+  // leader, and being within the heartbeat timeout is not enough.
   const { hearsayMs } = patienceOf(view.state.spec);
   const others = view.voterIds.filter((id) => {
     const stays = view.state.members.some((member) => member.id === id && !member.isLeaving);

@@ -1,4 +1,11 @@
-/** Decides how a standby gets back to streaming from the present primary, and stays there. */
+/**
+ * Decides how a standby gets to stream from the present primary, and keeps streaming.
+ *
+ * The standby's WAL is compared with the primary's timeline history. A standby that is only behind follows as
+ * it is, one with diverged WAL is rewound, and one with an unrelated history is cloned. Before it follows or
+ * is rewound, the standby is disconnected from any earlier primary, so that the end of its WAL cannot change
+ * after the comparison.
+ */
 
 import { unreachable } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
@@ -32,13 +39,17 @@ import { forkCare } from "./site/keep-followed-data.ts";
 
 const BEHIND: Relation = { kind: "behind" };
 
-/** Two timelines can have the same number. Their first records show whether this one is the primary's. */
+/**
+ * Checks whether the standby is on the primary's timeline. Two different timelines can have the same number,
+ * so the fingerprints of their first WAL records (`timelineMark`) are compared.
+ */
 function isOnPrimarysTimeline(
   { state, timelineMark, primary }: MemberView,
   reign: Reign,
   own: StandbyStatus,
 ): boolean {
-  // It has changed to the timeline, and has no record of it yet.
+  // The standby has switched to the timeline but has no record of it yet, so its WAL ends exactly where the
+  // timeline starts.
   if (timelineMark == null && own.receivedLsn === reign.lineage?.ancestors.at(-1)?.endLsn) return true;
   if (state.following != null) return timelineMark != null && timelineMark === state.following.history.mark;
   const theirs = primary?.status.postgres;
@@ -47,7 +58,10 @@ function isOnPrimarysTimeline(
   return isOfThisReign && theirs.timeline === own.timeline && theirs.timelineMark === timelineMark;
 }
 
-/** The ways back to streaming, the cheapest first: follow the primary as it is, rewind, clone. */
+/**
+ * Chooses the cheapest method that gets the standby streaming: following the primary as it is, else a rewind,
+ * else a clone.
+ */
 export function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
   const other = whyOtherTimeline(view, postgres.timeline);
   if (other !== null) return decideClone(view, other);
@@ -55,7 +69,8 @@ export function decideFollow(view: MemberView, reign: Reign, postgres: StandbySt
   const byBooks = relate(own, reign);
   const isOpen = byBooks.kind === "alien" && mayHaveFollowedAlone(own, reign);
   const relation = isOpen && isOnPrimarysTimeline(view, reign, postgres) ? BEHIND : byBooks;
-  // Without a mark, only the end of its WAL tells.
+  // Without a fingerprint of the timeline, only the end of the standby's WAL shows which timeline it is on.
+  // That end is unknown until the standby has replayed its own WAL.
   const isEndUnknown = postgres.isReplayingOwnWal === true && postgres.late === undefined;
   if (isOpen && view.timelineMark == null && isEndUnknown) return decideReplay(postgres);
   switch (relation.kind) {
@@ -94,19 +109,25 @@ export function decideFollow(view: MemberView, reign: Reign, postgres: StandbySt
 }
 
 /**
- * The decision to follow or rewind was made for the present end of the WAL, so that must not change. A standby that
- * has not pledged may still receive from an earlier primary, on a timeline with the same number as the present one.
- * That WAL would later be taken for the present primary's.
+ * Disconnects the standby from an earlier primary before it follows or is rewound. Returns null once no such
+ * connection is left.
+ *
+ * The choice between following and rewinding is based on the present end of the standby's WAL, so that end
+ * must not change. A standby that has not pledged may still receive WAL from an earlier primary, on a
+ * timeline with the same number as the present one. That WAL would later be mistaken for the present
+ * primary's.
  */
 function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
   if (view.promises.walEpoch === reign.epoch) return null;
   const settings = standbySettings(view, null);
   const isPledged = view.promises.pledgedEpoch >= view.promises.walEpoch;
   if (!isPledged && !isConfigured(view, settings)) return followAsConfigured(reign, settings);
-  // A delayed standby never has replayed all its WAL, and receives none.
+  // A delayed standby never finishes replaying its own WAL, and receives none meanwhile, so there is no WAL
+  // receiver to wait for.
   const isHeldBack = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
   if (postgres.walReceiver === null || isHeldBack) return null;
-  // It may have connected once more between the reload and its end.
+  // The WAL receiver may have connected once more between the reload and its exit, so it needs another
+  // reload.
   if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
   return postgres.isReplayingOwnWal === true
     ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
@@ -130,13 +151,15 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   if (late !== null) return late;
   if (postgres.damagedAtLsn !== undefined) return wait("wal-damaged", null, "soon");
   if (postgres.walReceiver?.status !== "streaming") {
-    // If another member does not feed it, the primary comes next.
+    // If another standby is the upstream and sends no WAL, the primary will be tried next.
     if (upstreamId !== reign.primaryId) return wait("connecting", null, "soon");
-    // Each stream ends at once then, as if the primary refused it.
+    // Without space for another segment each stream ends at once, which looks as if the primary refused the
+    // standby.
     if (view.lacksWalRoom === true)
       return wait("disk-full", "the disk with its WAL has no space for another segment", "soon");
     const lack = whatIsGone(view, reign);
-    // Nobody waits for this member's word before the promotion is through, and that is an event.
+    // Nobody needs this member's status before the promotion is recorded, and that record wakes the member,
+    // so it need not poll until then.
     const pace = reign.lineage === null ? "calm" : "soon";
     return lack === null ? wait("connecting", null, pace) : decideLack(view, reign, lack);
   }
@@ -144,11 +167,14 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   return view.hasAside && isSettled ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
 }
 
-/** A standby that cannot replay must acknowledge no further commit, so it is disconnected also while it waits for its clone. */
+/**
+ * Plans the clone of a standby whose WAL is damaged. A standby that cannot replay must acknowledge no further
+ * commit, so it is disconnected first, and stays disconnected while it waits for its clone.
+ */
 export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan {
   const settings = standbySettings(view, null);
   if (!isConfigured(view, settings)) return followAsConfigured(reign, settings);
-  // A pause of replay may be all that keeps a dropped table.
+  // The clone waits while replay is paused, because the pause may be all that preserves a dropped table.
   if (view.postgres.kind === "standby" && view.postgres.isPaused === true)
     return wait("wal-damaged", "it is cloned once its replay is resumed");
   const first = clonedBefore(view);
@@ -156,20 +182,29 @@ export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan
 }
 
 /**
- * WAL that the primary has removed comes from the archive. Otherwise the standby's data is replaced, but only after a complete copy of the
- * primary's is beside it, which contains every commit that this standby has acknowledged in the epoch.
+ * Decides for a standby that needs WAL which the primary has removed. The WAL is fetched from the archive if
+ * possible. Otherwise the standby is cloned. Its data is replaced only once a complete copy of the primary's
+ * data exists next to it, and that copy contains every commit that the standby has acknowledged in this
+ * epoch.
  */
 export function decideLack(view: MemberView, reign: Reign, lack: Lack): Plan {
   const fetch = fetchOf(view, reign, lack);
   return fetch === null ? decideClone(view, lack.why) : { ...act("fetching-wal", fetch), detail: lack.why };
 }
 
-/** The standby has these settings, and has recorded the epoch. */
+/**
+ * Checks whether the standby is configured with these settings, and has recorded the present epoch in its
+ * fencing state.
+ */
 export function isFollowing(view: MemberView, reign: Reign, settings: ManagedSettings): boolean {
   return isConfigured(view, settings) && view.promises.walEpoch === reign.epoch;
 }
 
-/** On entering an epoch the supervisor is told where the standby's `timeline` was left, since a torn record may lie there. */
+/**
+ * Configures the standby to follow with these settings. When the standby enters a new epoch, the supervisor
+ * also gets the position at which the primary's history left the standby's `timeline`, because a torn WAL
+ * record may lie there.
+ */
 export function follow(
   view: MemberView,
   reign: Reign,
@@ -183,12 +218,19 @@ export function follow(
   );
 }
 
+/**
+ * Writes a standby's settings and reloads PostgreSQL. `fork` is the position at which the primary's history
+ * left the standby's timeline.
+ */
 function followAsConfigured(reign: Reign, settings: ManagedSettings, fork: Position | null = null): Plan {
   const configure: Action = { kind: "configure", ...reignOf(reign), settings, ...(fork && { fork }) };
   return act("configuring", configure, { kind: "reload" });
 }
 
-/** The failover waits until this replay has finished, and the replay may be held up. */
+/**
+ * Waits for the standby to replay the WAL that it has. A failover waits for this replay, so a query or a
+ * pause that blocks it is ended.
+ */
 export function decideReplay(postgres: StandbyStatus): Plan {
   const { replayedLsn } = postgres;
   return isReplayHeld(postgres)

@@ -1,9 +1,13 @@
 /**
- * Decides what a member does with its own PostgreSQL. A pure function of the cluster state and the present situation:
- * each call returns the next step, and nothing is remembered between calls.
+ * Decides what a member does with its own PostgreSQL. The decision is a pure function of the cluster state
+ * and the member's observations. Each call returns the next step, and nothing is remembered between calls.
  *
- * PostgreSQL starts as a standby, and only an appointment for the newest epoch makes it primary (F4). A primary that
- * has ended cleanly can keep its appointment.
+ * PostgreSQL always starts as a standby, and only an appointment for the newest epoch makes it the primary
+ * (invariant F4). The one exception is a primary that has shut down cleanly, which can keep its appointment.
+ * Fencing comes before ordinary work: the member first pledges for a fenced epoch, and stops a primary that
+ * is not appointed.
+ *
+ * `roadmap/0002-failover.md` defines the invariants that the comments cite.
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -85,13 +89,15 @@ function decideServer(view: MemberView): Plan {
   if (postgres.kind === "unknown")
     return decideStalled(view, postgres) ?? wait("supervisor-unreachable", postgres.detail);
   if (state.initialization === null) return wait("not-initialized");
-  // A host that has just joined reads the log from its beginning. Until its own entry it does not know its settings, such as a delay.
+  // A host that has just joined reads the Raft log from its beginning. Until it reaches the entry that adds
+  // this member, it does not know its own settings, such as a replay delay.
   if (![...state.members, ...(state.removed ?? [])].some(({ id }) => id === view.selfId))
     return wait("meeting-others", null, "soon");
   if (isTakingOver(view)) return decideTakeover(view);
   const upgrading = decideUpgradeStop(view);
   if (upgrading !== null) return upgrading;
-  // After an interrupted rewind the data directory no longer shows its owner, but the supervisor remembers it.
+  // After an interrupted rewind the data directory does not show which cluster it belongs to, and so looks
+  // foreign. But the supervisor remembers that the directory needs a clone.
   const isBroken = view.needsClone !== null;
   if (postgres.kind === "foreign" && !isBroken) return decideForeign(view, postgres, isPrimaryReady);
   const other = decideCopied(view) ?? decideOtherSystem(view, decideClone);
@@ -129,8 +135,9 @@ function decideServer(view: MemberView): Plan {
 }
 
 /**
- * A supervisor that waits for a disk can still stop PostgreSQL. With its WAL on another disk, a primary whose reign is over would go on
- * acknowledging commits until its lease ends. The stop is immediate, since a checkpoint needs that disk.
+ * Stops a superseded primary while its supervisor is blocked on a disk, which the supervisor can still do in
+ * that state. Otherwise a primary whose WAL is on another disk would keep acknowledging commits after its
+ * epoch, until its lease expires. The shutdown is immediate, because a checkpoint needs the stalled disk.
  */
 function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
   const { reign } = view.state;
@@ -145,8 +152,8 @@ const PROMISES_LEFT_BEHIND =
   "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move that directory beside it too, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
 
 /**
- * Comes before everything else: pledges for an ending epoch, and stops a PostgreSQL that runs as primary without
- * being appointed.
+ * Pledges for a fenced epoch, and stops a PostgreSQL that runs as primary without being appointed. This takes
+ * precedence over starting, following and promoting.
  */
 function decidePromise(view: MemberView): Plan | null {
   const { reign } = view.state;
@@ -161,24 +168,29 @@ function decidePromise(view: MemberView): Plan | null {
     return mayStillReceive(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
   }
   if (mayReign && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
-  // The primary's host has other data than it reigned with: its epoch is over.
+  // If this member is the primary, but its data is not the data with which it served, it pledges because its
+  // epoch is over.
   const isReplaced = reign?.primaryId === view.selfId && awaitOperator(view, reign) !== null;
   if (isReplaced && view.promises.pledgedEpoch < reign.epoch)
     return act("pledging", { kind: "pledge", epoch: reign.epoch });
   return null;
 }
 
-/** A server that was told to promote will do so for its own epoch, whatever it is told to follow afterwards. */
+/**
+ * Checks whether the standby was signalled to promote. Such a server will become primary for the epoch of
+ * that signal, even if it is configured to follow another server afterwards.
+ */
 function isPromoting(postgres: PostgresStatus): boolean {
   return postgres.kind === "standby" && postgres.isPromoting === true;
 }
 
-/** How long an old primary may send its last WAL if it acknowledged commits alone. */
+/** How long a fenced primary gets to send its last WAL, if it acknowledged commits without standbys. */
 const DRAIN_MS_MAX = 1_500;
 
 /**
- * If standbys have every commit, the primary is stopped at once. If it acknowledged commits alone, it shuts down
- * cleanly, because WAL that its standbys have not received is lost.
+ * Returns the action that stops a fenced primary. If standbys have every commit, the stop is immediate. A
+ * primary that acknowledged commits without standbys shuts down cleanly, because any WAL that its standbys
+ * have not received is lost.
  */
 function endOfReign(reign: Reign): Action {
   return isLeasedReign(reign)
@@ -187,13 +199,15 @@ function endOfReign(reign: Reign): Action {
 }
 
 /**
- * With a lease, the end of the primary ends the epoch, and not the pledges. Until then its standbys continue to
- * receive, so that less is lost.
+ * Checks whether this standby should delay its pledge. Under a lease it is the primary's stop that ends the
+ * epoch, and not the pledges. So standbys keep receiving until that stop, for a limited time, and fewer
+ * commits are lost.
  */
 function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign: Reign): boolean {
   if (!isLeasedReign(reign) || primary === null) return false;
   const { promises, postgres: theirs, disks = [] } = primary.status;
-  // Its member stops it also if the disk has silenced Raft there.
+  // The primary's member also stops PostgreSQL when a stalled disk has blocked Raft on that host, so this
+  // case needs no connection to the member.
   const waitsForDisk = theirs.kind === "unknown" && disks.length > 0;
   const mayWrite = waitsForDisk || (primary.isConnected && theirs.kind === "primary");
   const isEnding = promises.pledgedEpoch < reign.epoch && mayWrite;
@@ -201,17 +215,26 @@ function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign:
   return isEnding && isReceiving && (fenceKnownMs ?? 0) < 2 * DRAIN_MS_MAX;
 }
 
-/** The server does not answer, and had been promoted. If it is only frozen, it would continue as primary. */
+/**
+ * Checks whether the server was promoted and does not answer. If it is only frozen, it would continue as a
+ * primary.
+ */
 function isMutePrimary({ postgres, hasStandbySignal }: MemberView): boolean {
   return postgres.kind === "unresponsive" && !hasStandbySignal;
 }
 
-/** The server is restarting in place, and would accept writes as soon as it runs. */
+/**
+ * Checks whether the server is a primary that is restarting in place, and so would accept writes as soon as
+ * it runs.
+ */
 function isStartingPrimary({ postgres, hasStandbySignal, instance }: MemberView): boolean {
   return postgres.kind === "starting" && !hasStandbySignal && instance != null;
 }
 
-/** What an operator has asked for, of a server that is `starting` or `unresponsive`. Null: nothing, or it cannot be done now. */
+/**
+ * Carries out a switchover, restart or clone that an operator has requested while the server is `starting` or
+ * `unresponsive`. Returns null if nothing is requested, or if the request cannot be carried out now.
+ */
 function decideRemedy(view: MemberView): Plan | null {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null || view.instance == null) return null;
@@ -227,23 +250,26 @@ function decideRemedy(view: MemberView): Plan | null {
     : null;
 }
 
-/** After this time a standby that hangs is restarted, unless the cluster is more patient. */
+/**
+ * How long a standby must be unresponsive before it is restarted, unless the cluster's timeouts are longer.
+ */
 const MUTE_MS_MIN = 10_000;
 
-/** Stops a standby that hangs. A primary that hangs is the leader's decision. */
+/** Stops a standby that hangs. A primary that hangs is left running, because the leader decides about it. */
 function decideMute(view: MemberView, detail: string): Plan {
   const isOther = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
   const { hostMs, serverMs } = patienceOf(view.state.spec);
   const hangs = (view.unansweredMs ?? 0) >= Math.max(MUTE_MS_MIN, hostMs, serverMs);
-  // A delayed standby may wait at a commit whose lock keeps sessions out, and would after a restart, too.
+  // A delayed standby is not restarted. It may be waiting at a commit whose lock blocks new sessions, and
+  // would do the same after a restart.
   if (!isOther || !hangs || delayInForce(view) !== null || commitsRestOn(view))
     return wait("not-answering", detail);
   return { ...act("not-answering", { kind: "stop", mode: "immediate" }), detail };
 }
 
 /**
- * This member is the primary of the present epoch, which is not ending, and its PostgreSQL was promoted in that
- * epoch.
+ * Checks whether this member is the primary of the present epoch, that epoch is not fenced, and its
+ * PostgreSQL was promoted in that epoch.
  */
 function isAppointed({ state: { reign }, selfId, promises }: MemberView): boolean {
   return (
@@ -251,7 +277,10 @@ function isAppointed({ state: { reign }, selfId, promises }: MemberView): boolea
   );
 }
 
-/** The group was recovered without its primary, so there is no server to follow or to compare with. */
+/**
+ * Checks whether the Raft group was recovered without its primary, so that there is no server to follow or to
+ * compare with.
+ */
 function isPrimaryLeftBehind(view: MemberView, reign: Reign): boolean {
   return view.state.following == null && memberById(view.state, reign.primaryId) === undefined;
 }
@@ -268,6 +297,7 @@ function decideAbsent(view: MemberView): Plan {
   return decideClone(view, null);
 }
 
+/** After this many failed starts in a row, a standby whose data is damaged is cloned again. */
 const FAILED_STARTS_MAX = 10;
 
 function decideStart(view: MemberView): Plan {
@@ -285,9 +315,9 @@ function decideStart(view: MemberView): Plan {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
     if (keepData(view, reign, why) === null) return decideClone(view, why);
   }
-  // If this server has followed the present primary before (after a clone, a rewind or a restart), it may need that
-  // WAL to become consistent. Otherwise it starts without a connection, so that the end of its own WAL is known
-  // before it receives anything.
+  // If this server has already followed the present primary (after a clone, a rewind or a restart), it may
+  // need that primary's WAL to become consistent. Otherwise the server starts without an upstream, so that
+  // the end of its own WAL is known before it receives anything.
   const mayReceive =
     isFollower && !isKept && view.promises.walEpoch === reign.epoch && !isPrimaryLeftBehind(view, reign);
   const isPledged = view.promises.pledgedEpoch >= reign.epoch;
@@ -308,14 +338,16 @@ function decideStart(view: MemberView): Plan {
 const INCONSISTENT_MS_MAX = 60_000;
 
 /**
- * A standby becomes consistent when it has replayed a certain position: after a clone or a rewind the end of the
- * source's WAL, after a crash the end of its own. If this position is in the present history, the primary has the
- * WAL. If it belongs to an epoch that was lost, no server has it.
+ * Decides for a server that does not accept connections yet. A standby becomes consistent when it has
+ * replayed up to a certain position. After a clone or a rewind that is the end of the source's WAL, and after
+ * a crash it is the end of the standby's own WAL. If the position is in the present history, the primary has
+ * the WAL. If the position belongs to an epoch that was lost, no server has that WAL, and the standby is
+ * cloned.
  */
 function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }: StartingStatus): Plan {
   const { reign } = view.state;
   const starting = wait("starting", detail, "soon");
-  // An operator has ended its delay, so that it can take over.
+  // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
   if (recovery?.isLate === true && reign?.fence && delayInForce(view) === null)
     return restartStandby(view, reign);
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
@@ -325,8 +357,8 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
   const relation = relateRecovery(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;
-    // The standby may still receive from an earlier primary, and that WAL would count as the present epoch's (see
-    // `cutOffFirst`).
+    // The standby may still receive WAL from an earlier primary, and that WAL would be mistaken for the
+    // present epoch's (see `cutOffFirst`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
     if (mayRefetchDamage(view, reign, recovery.consistentAt.lsn)) {
@@ -335,7 +367,8 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     }
     const settings = followingSettings(view, reign.primaryId);
     if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
-    // The archive has what a delayed standby needs, although the primary has not.
+    // A delayed standby can get the WAL that it needs from the archive, even if the primary has removed that
+    // WAL.
     if (delayInForce(view) !== null && (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return starting;
     const lack = whatIsGone(view, reign);
     return lack === null ? starting : decideLack(view, reign, lack);
@@ -349,12 +382,13 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
   );
 }
 
-/** How long a crashed primary waits for its successor before it starts. */
+/** How long a crashed primary delays its start in favour of its successor's promotion. */
 const YIELD_MS = 500;
 
 /**
- * Crash recovery would compete with the promotion of the successor for disk and CPU. So a crashed primary starts a
- * little later, as a standby that can prove what it acknowledged. It starts at once if everybody waits for it.
+ * Checks whether starting PostgreSQL now could slow down a failover. Crash recovery would compete with the
+ * successor's promotion for disk and CPU. So a crashed primary starts a little later, as a standby that can
+ * prove which commits it acknowledged. It starts at once if the cluster is waiting for it.
  */
 function mayHinderFailover({ state, selfId, reignKnownMs, fenceKnownMs }: MemberView, reign: Reign): boolean {
   if (reign.primaryId === selfId) {
@@ -365,28 +399,30 @@ function mayHinderFailover({ state, selfId, reignKnownMs, fenceKnownMs }: Member
   return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < YIELD_MS;
 }
 
-/** Why the present data must be replaced by a clone. Null: it stays. */
+/** Returns the reason why a clone must replace this member's data, or null if the data stays. */
 function whyReplace(view: MemberView): string | null {
   const { reign } = view.state;
   if (reign?.primaryId === view.selfId) return null;
   if (view.needsClone !== null) return view.needsClone;
   const isAsked = isToBeReplaced(memberById(view.state, view.selfId), view.promises.dataId, view.hasAside);
-  // While an epoch is ending, this data may be all that is left. Without a record of its epochs nobody can compare it with others.
+  // While an epoch is fenced, this data may be the only copy that remains, so a requested clone waits. Data
+  // without a recorded epoch is exempt, because it cannot be compared with other members' data.
   const mayBeNeeded = reign != null && reign.fence !== null && view.promises.walEpoch > 0;
   if (isAsked && !mayBeNeeded) return CLONE_REASONS.requested;
-  // Unknown data can have a timeline of the same number as the primary's.
+  // Untrusted data that no operator has chosen must be cloned, because it can have a different timeline with
+  // the same number as the primary's.
   const isPassedOver = reign != null && ownDoubt(view) !== null && awaitOperator(view, reign) === null;
   return isPassedOver ? CLONE_REASONS.notAdopted : null;
 }
 
-/** With these the member has done its part, and waits for PostgreSQL. */
+/** The reasons with which a following standby has nothing left to do but wait for PostgreSQL. */
 const FOLLOWING: readonly Reason[] = ["configuring", "connecting", "streaming"];
 
 function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
   if (reign.fence !== null) {
-    // An operator has ended its delay, so that it can take over.
+    // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
     const isStillLate = postgres.late !== undefined && delayInForce(view) === null;
     if (isStillLate && !isConfigured(view, standbySettings(view, null))) return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideReplay(postgres);
@@ -399,8 +435,8 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const waiting = awaitOperator(view, reign);
   if (waiting !== null) return waiting;
   if (reign.primaryId === view.selfId) {
-    // A member is promoted once per epoch. After a crash it waits for the leader, which ends the epoch and appoints a
-    // primary for the next.
+    // A member is promoted only once per epoch. After a crash it waits for the leader, which ends the epoch
+    // and appoints a primary for the next one.
     return hasReignedBefore(postgres, view.promises, reign)
       ? wait("waiting-for-primary")
       : decidePromotion(view, reign, postgres);
@@ -418,8 +454,9 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
 const PROMOTE_AGAIN_MS = 1_000;
 
 /**
- * The appointed member: first it sets the synchronous standbys, then it is promoted (F1, F4). That happens once per
- * epoch. If the server has crashed since, it waits for the leader, which ends the epoch.
+ * Promotes the appointed member. The member sets `synchronous_standby_names` first, and is promoted
+ * afterwards (invariants F1 and F4). That happens once per epoch. If the server has crashed since its
+ * promotion, the member waits for the leader to end the epoch.
  */
 function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
@@ -433,9 +470,9 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   };
   const hasLease = holdsLease(view, reign);
   if (isConfigured(view, settings)) {
-    // With a lease required, the lease comes before the promotion (F6).
+    // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
     if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
-    // All writes wait for this replay, which is held up.
+    // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
     if (isReplayHeld(postgres) && view.promises.walEpoch === reign.epoch)
       return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
     const wasAsked = view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_AGAIN_MS;
@@ -443,13 +480,14 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   }
   const configure: Action = { kind: "configure", ...reignOf(reign), settings };
   const reload: Action = { kind: "reload" };
-  // If synchronous standbys are already set, only their names change. Otherwise a checkpoint must prove that the
-  // checkpointer has read the new setting (see `configurePrimary`).
+  // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
+  // prove that the checkpointer has read the new setting (see `configurePrimary`).
   const isPrepared =
     settings.synchronousStandbyNames === null ||
     view.hasRule === true ||
     isConfigured(view, standbySettings(view, null));
-  // Without a session there is no checkpoint, but a server that starts with the rule needs none.
+  // A server that accepts no session cannot be asked for a checkpoint. It is restarted instead, because a
+  // server that starts with `synchronous_standby_names` set needs no checkpoint.
   const isShut = postgres.whyShut !== undefined && postgres.isPromoting !== true;
   if (!isPrepared && isShut) return restartWith(reign, settings);
   const prepare: readonly Action[] = isPrepared

@@ -10,12 +10,13 @@ import { isSettled } from "./members/decide-stopped-member.ts";
 import { decideHandOver, decideRestartInPlace } from "./members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 
-/** The next step of a member whose server runs as the appointed primary. */
+/** Decides the next step of a member whose PostgreSQL runs as the appointed primary. */
 export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
   const repair = repairVanishedWal(view, reign, postgres);
-  // A server that is stopped without its WAL does not start again.
+  // A switchover waits until vanished WAL is repaired, because a server that is stopped without its WAL does
+  // not start again.
   const handOver = repair === null ? decideHandOver(view, reign) : null;
   if (handOver !== null) return handOver;
   const writable = primarySettings(view);
@@ -34,13 +35,16 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
     return act("checkpointing", { kind: "checkpoint" });
   }
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
-  // Until the synchronous standbys are settled, the epoch also depends on earlier ones, so the next look comes soon.
+  // Until the synchronous standbys are settled, the epoch also depends on earlier sets of them, so the member
+  // checks again soon.
   return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
 }
 
 /**
- * The running server has every row, and may be the only one that does. After a checkpoint in a new segment no recovery needs what has
- * vanished. A checkpoint alone would be written into the segment that PostgreSQL has made anew with zeros.
+ * Repairs a primary from whose `pg_wal` segments or history files have vanished. The running server has every
+ * row, and may be the only one that does. After a checkpoint in a new segment, no recovery needs the vanished
+ * segments. A plain checkpoint would not do, because it would be written into the segment that PostgreSQL has
+ * recreated with zeros.
  */
 function repairVanishedWal(
   view: MemberView,
@@ -56,21 +60,23 @@ function repairVanishedWal(
     : act("wal-vanished", { kind: "write-history", epoch, timeline, ancestors });
 }
 
-/** How long the first checkpoint of an epoch waits for the first commits. */
+/** How long the first checkpoint of an epoch is delayed in favour of the first commits. */
 const CHECKPOINT_PATIENCE_MS = 1_000;
 
 /**
- * A checkpoint slows down the first commits of an epoch, so they come first. But only for a limited time: the
- * standbys that these commits wait for may need the checkpoint for a rewind.
+ * Checks whether the epoch's first checkpoint may run. A checkpoint slows down the first commits of an epoch,
+ * so it waits until the primary is writable. The wait is limited, because the standbys that those commits
+ * wait for may need the checkpoint for a rewind.
  */
 function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
   return view.reignKnownMs > CHECKPOINT_PATIENCE_MS || isWritable(view.state, view.selfId, postgres);
 }
 
 /**
- * Changes the synchronous standbys of a running primary. If there were none before, a checkpoint follows the reload:
- * the checkpointer tells all sessions to wait, and a checkpoint that ends after the reload proves that it has read
- * the setting.
+ * Applies new settings, such as the synchronous standbys, to a running primary. If there were no synchronous
+ * standbys before, a checkpoint follows the reload. It is the checkpointer that makes all sessions wait for
+ * standbys, and a checkpoint that completes after the reload proves that the checkpointer has read the
+ * setting.
  */
 function configurePrimary(
   view: MemberView,
@@ -93,12 +99,12 @@ function configurePrimary(
   return act("configuring", ...actions);
 }
 
-/** Whether PostgreSQL's files have these settings. */
+/** Checks whether PostgreSQL's configuration files have these settings. */
 export function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
   return view.settingsHash === view.hashSettings(settings);
 }
 
-/** The supervisor holds a lease for this epoch. */
+/** Checks whether the supervisor holds an unexpired lease for this epoch. */
 export function holdsLease({ lease }: MemberView, { epoch }: Reign): boolean {
   return lease?.epoch === epoch && lease.remainingMs > 0;
 }

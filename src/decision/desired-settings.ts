@@ -1,3 +1,7 @@
+/**
+ * Derives the PostgreSQL settings that a member should have, as a standby or as the primary, from the
+ * member's view of the cluster.
+ */
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
 import { isSameAddress } from "../base/same-address.ts";
@@ -34,7 +38,10 @@ import { isCopier, mayCopySlots } from "./site/copy-slots.ts";
 import { feederId, mayFollowFeeder, seenSource } from "./site/follow-source.ts";
 import { awaitsComparison } from "./site/same-history.ts";
 
-/** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
+/**
+ * Returns the settings of this member's PostgreSQL as a standby of `upstream`. If `upstream` is null, the
+ * standby does not stream.
+ */
 export function standbySettings(
   view: MemberView,
   upstream: Upstream | null,
@@ -42,11 +49,13 @@ export function standbySettings(
 ): ManagedSettings {
   const k = view.state.reign?.cohort.k ?? 0;
   const others = dataMembers(view.state).filter(({ id }) => id !== view.selfId);
-  // A standby carries the rule that it would begin to reign with. PostgreSQL's checkpointer publishes to all sessions
-  // that commits must wait, and it may notice a change late: a standby that had the setting empty until its promotion
-  // could acknowledge commits alone for that moment (F1).
+  // A standby already has a non-empty `synchronous_standby_names`, with which it could start as primary.
+  // PostgreSQL's checkpointer publishes to all sessions that commits must wait, and it may notice a change
+  // late. If the setting were empty until the promotion, the new primary could acknowledge commits without
+  // standbys for that moment (invariant F1 in `roadmap/0002-failover.md`).
   const names = others.map(({ id }) => standbyNameOf(view.state, id)).sort();
-  // In a group that was recovered there may be nobody else: `ANY 1 ()` would keep PostgreSQL from starting.
+  // After a recovery the cluster may have no other data member, and `ANY 1 ()` would keep PostgreSQL from
+  // starting.
   const most = Math.min(k, names.length);
   const rule = most === 0 ? null : { k: most, names };
   const delay = delayInForce(view);
@@ -59,8 +68,10 @@ export function standbySettings(
 }
 
 /**
- * The same for a standby that receives WAL from a member. A delayed one reads it from the archive when it needs it: what is received long
- * before may be of a timeline that was left meanwhile. Until it serves it may need WAL that is not archived yet.
+ * Returns the settings of a standby that follows the member `wantedId`. A delayed standby instead reads each
+ * WAL segment from the archive when it needs the segment, because WAL that was received long before may
+ * belong to a timeline that has been abandoned since. A delayed standby does stream until it accepts
+ * connections, because it may need WAL that is not archived yet.
  */
 export function followingSettings(view: MemberView, wantedId: MemberId): ManagedSettings {
   const { following } = view.state;
@@ -69,7 +80,8 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
   const upstreamId = following == null ? wantedId : feederId(following, view.selfId);
   const delay = delayInForce(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);
-  // While its replay is paused PostgreSQL ends no WAL receiver.
+  // A standby that replays up to a chosen time does not stream, because PostgreSQL terminates no WAL receiver
+  // while replay is paused.
   const needsNoMember = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoMember;
   const upstream = readsArchive ? null : withUsableSlot(view, upstreamToDial(view, upstreamId));
@@ -82,8 +94,10 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
 }
 
 /**
- * The upstream at the addresses that its name last had. Other addresses would restart the WAL receiver, so a stream that works keeps those
- * that it has. A stream that the primary does not list may come from another member, which has got the primary's former address.
+ * Returns the upstream with the IP addresses to which its host name last resolved. Changing the addresses
+ * would restart the WAL receiver, so a working stream keeps the addresses that it has. A stream that the
+ * primary does not list is not considered working, because it may come from another member that now has the
+ * primary's former address.
  */
 function upstreamToDial(view: MemberView, id: MemberId): Upstream {
   const { state, selfId, postgres, observations, dialled, knownAddresses } = view;
@@ -97,11 +111,15 @@ function upstreamToDial(view: MemberView, id: MemberId): Upstream {
     receiver?.status === "streaming" &&
     isSameAddress(receiver.upstream, `${upstream.host}:${upstream.port}`) &&
     (theirs?.kind !== "primary" || theirs.standbys.some(({ name }) => name === standbyNameOf(state, selfId)));
-  // A stream by the bare name gets addresses once. At the death of its primary it would look the name up, and hold up the failover.
+  // A working stream that uses only the host name is given addresses once. Otherwise it would resolve the
+  // name when its primary dies, and delay the failover.
   return atAddresses(upstream, (isWorking ? dialled.addresses : undefined) ?? known);
 }
 
-/** A head that copies the other site's logical slots. While it does not see the source, it changes nothing. */
+/**
+ * Adds the settings with which a standby leader synchronizes the other site's logical slots. While the member
+ * cannot see the remote primary, it keeps its present choice.
+ */
 function withCopies(view: MemberView, settings: ManagedSettings): ManagedSettings {
   if (!isCopier(view)) return settings;
   const copying = { ...settings, logical: { slotName: SITE_SLOT, awaitedSlots: awaitedAtPromotion(view) } };
@@ -111,14 +129,21 @@ function withCopies(view: MemberView, settings: ManagedSettings): ManagedSetting
   return goesOn || mayCopySlots(view, source) ? copying : settings;
 }
 
-/** After a promotion no consumer may get ahead of the standbys before the primary's own rule is there. So it would wait for all. */
+/**
+ * Returns the slots of all other data members, for a standby's `synchronized_standby_slots`. After a
+ * promotion, no logical consumer may get ahead of the standbys before the primary's own setting is in effect.
+ * So consumers initially wait for all standbys.
+ */
 function awaitedAtPromotion({ state, selfId }: MemberView): readonly string[] {
   return dataMembers(state)
     .flatMap(({ id }) => (id === selfId ? [] : [memberSlotOf(id)]))
     .sort();
 }
 
-/** A source's new primary may lack the slot, and PostgreSQL would then stream nothing. */
+/**
+ * Returns the upstream without its replication slot if the remote primary lacks that slot, as it may after a
+ * failover. PostgreSQL would stream nothing through a missing slot.
+ */
 function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
   if (upstream.outside === undefined || seenSource(view)?.lacksSlot !== true) return upstream;
   const { slot: _slot, ...outside } = upstream.outside;
@@ -126,8 +151,9 @@ function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
 }
 
 /**
- * It streams until it has a commit to wait at. PostgreSQL holds back only commits: if the next one were that of a DROP TABLE, all before it
- * would be replayed at once, and lock the table.
+ * Checks whether a delayed standby can stop streaming. It streams until it has a commit to wait at, because
+ * PostgreSQL delays only commit records. If the next commit were that of a DROP TABLE, all WAL before it
+ * would be replayed at once, and would lock the table.
  */
 function isDoneStreaming(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;
@@ -135,8 +161,10 @@ function isDoneStreaming(postgres: PostgresStatus): boolean {
 }
 
 /**
- * Whether this standby streams through its slot: only from the primary, whose logical slots it copies, and only if it is sure to get WAL so.
- * Commits wait for this standby, and one that starts may need WAL before it shows whether it gets any.
+ * Checks whether this standby should stream through its replication slot. It does so only from the primary,
+ * whose logical slots it synchronizes, and only if it is sure to get WAL through the slot. The caution is
+ * needed because commits wait for this standby, and because a starting standby may need WAL before it can
+ * show whether it receives any.
  */
 function maySlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettings): boolean {
   const { state, selfId, observations, avoidsSlot, postgres } = view;
@@ -144,15 +172,20 @@ function maySlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettin
     return false;
   const theirs = observations.get(upstreamId)?.status.logical;
   if (theirs !== undefined) return theirs.membersWithSlot.includes(selfId);
-  // One of the two members has just started. A change of the slot would end a stream that works.
+  // The primary's slots are unknown because one of the two members has just started. The standby keeps a slot
+  // through which it already streams, because changing the slot would interrupt a working stream.
   return postgres.walReceiver?.status === "streaming" && view.settingsHash === view.hashSettings(withSlot);
 }
 
-/** How late this standby replays. Null: at once, also as long as a commit may rest on it. */
+/**
+ * Returns the replay delay that applies to this standby now, or null if it must replay at once. A configured
+ * delay does not apply while a commit may depend on this standby.
+ */
 export function delayInForce(view: MemberView): DelayInForce | null {
   const { state, selfId } = view;
   const member = memberById(state, selfId);
-  // A host that joins again has its older state already.
+  // A host that joins again is recorded as having no data, but already has the older data that its delay
+  // preserves.
   const hasData = member?.data === "ready" || (member?.data === "none" && view.promises.walEpoch > 0);
   if (member === undefined || !hasData || isNamedByReign(state, selfId)) return null;
   const delay = delayOf(state.spec, member.name);
@@ -161,7 +194,10 @@ export function delayInForce(view: MemberView): DelayInForce | null {
   return fork === null ? delay : { ...delay, fork };
 }
 
-/** A member's PostgreSQL as the primary of the present reign, with its pending cohort while there is one. */
+/**
+ * Returns the settings of this member's PostgreSQL as the primary of the present epoch. They use the pending
+ * synchronous standbys while a change of them is announced.
+ */
 export function primarySettings(view: MemberView): ManagedSettings {
   const { reign } = view.state;
   assert(reign !== null, "a primary has a reign");
@@ -175,9 +211,13 @@ export function primarySettings(view: MemberView): ManagedSettings {
   };
 }
 
-/** Subscriptions are to be paused, and this data does not show that they are. That takes a write, so it comes after the promotion. */
+/**
+ * Checks whether subscriptions must be paused after a restore, and this member's data does not show yet that
+ * they are. Pausing takes a write, so it can happen only after the promotion.
+ */
 function awaitsPause({ state: { restorePause }, postgres, tellsHeadway }: MemberView): boolean {
-  // Supervisors know both since the same release.
+  // Supervisors support `holdsWorkers` since the same release in which they started to report progress
+  // (`tellsHeadway`).
   if (restorePause === undefined || tellsHeadway !== true) return false;
   const isRunning = postgres.kind === "standby" || postgres.kind === "primary";
   return !isRunning || postgres.pauseDone !== doneMarkOf(restorePause);
@@ -190,19 +230,27 @@ function keepsLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): b
 }
 
 /**
- * Most errors of a recovery have no SQLSTATE of their own, so only their words tell damaged data from a fault of the host. A standby that
- * keeps failing is therefore started with a log that guacamole can read. The operator's settings return by a reload once it has started.
+ * The logging parameters for a standby that keeps failing to start, which make its log readable for
+ * guacamole. Most recovery errors have no SQLSTATE of their own, so only their text distinguishes damaged
+ * data from a fault of the host. Once the standby has started, a reload restores the operator's settings.
  */
 const READABLE_LOG = { lc_messages: "C", log_destination: "stderr" };
-/** So many failed starts are logged as the operator has chosen. */
+/** The number of failed starts that use the operator's logging settings, before `READABLE_LOG` applies. */
 const STARTS_WITH_OWN_LOG = 5;
 
-/** A parameter that guacamole sets is removed from `postgresql.auto.conf` for good, so those that are there are left alone. */
+/**
+ * Returns `READABLE_LOG` without the parameters that were set with ALTER SYSTEM. Setting those would remove
+ * them from `postgresql.auto.conf` permanently.
+ */
 function readableLog({ observations, selfId }: MemberView): Readonly<Record<string, string>> {
   const altered = new Map(observations.get(selfId)?.status.altered);
   return Object.fromEntries(Object.entries(READABLE_LOG).filter(([name]) => !altered.has(name)));
 }
 
+/**
+ * Returns the settings that a primary and a standby have in common. Settings that an older supervisor does
+ * not support are left out.
+ */
 function settings(
   view: MemberView,
   role: HbaRole,
@@ -227,7 +275,7 @@ function settings(
     upstream: upstream === null ? null : upstreamTaken(view, upstream),
     synchronousStandbyNames,
     ...(asksPassword ? { asksPassword } : {}),
-    // Supervisors know both since the same release.
+    // Supervisors support poolers since the same release as the members' password.
     ...(takesPassword && hasPoolers(view.state) ? { admitsPoolers: true } : {}),
     ...(view.takesSites !== false && view.state.link != null ? { admitsLink: true } : {}),
     ...(parameters === null ? {} : { parameters }),
@@ -243,13 +291,20 @@ function settings(
   };
 }
 
-/** An older supervisor would connect to the source under this member's name, which a commit there may wait for. */
+/**
+ * Reduces the upstream to what this member's supervisor supports. An older supervisor gets no remote upstream
+ * at all, because it would connect under this member's name, which a commit on the remote primary may wait
+ * for.
+ */
 function upstreamTaken({ takesSites, takesPassword }: MemberView, upstream: Upstream): Upstream | null {
   if (upstream.outside !== undefined) return takesSites === false ? null : upstream;
   return takesPassword === false ? { host: upstream.host, port: upstream.port } : upstream;
 }
 
-/** Where a member's PostgreSQL, or the source's, is reached by members. */
+/**
+ * Returns how members connect to the PostgreSQL of the member `id`, or to the remote primary if `id` is
+ * `SOURCE_ID`.
+ */
 export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
   const source = id === SOURCE_ID ? sourceOf(state) : null;
   if (source !== null) return outsideUpstream(state, source, state.following?.address ?? "");
@@ -259,7 +314,10 @@ export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
   return { ...placeOf(postgresAddress), ...(asksPassword === true ? { asksPassword } : {}) };
 }
 
-/** One of the source's hosts. Members' names begin with `guacamole:`, so no commit of another site waits for this one. */
+/**
+ * Returns the upstream for one host of a standby cluster's source. Members' `application_name`s begin with
+ * `guacamole:`, and this connection's name does not, so no commit on the other site waits for it.
+ */
 export function outsideUpstream(
   { clusterId }: Pick<ClusterState, "clusterId">,
   { hosts: _hosts, ...login }: Source,
@@ -268,13 +326,16 @@ export function outsideUpstream(
   return { ...placeOf(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
 }
 
-/** The parts of host:port, which the member's file has checked. */
+/**
+ * Splits host:port into its parts. The address was already validated when its member read the host's
+ * configuration file.
+ */
 export function placeOf(address: string): Pick<Upstream, "host" | "port"> {
   const at = address.lastIndexOf(":");
   return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
 }
 
-/** What the supervisor stores about an epoch before it accepts WAL of it. */
+/** Returns the fields of an epoch that the supervisor stores before it accepts WAL of that epoch. */
 export function reignOf({ epoch, timelines }: Reign): Pick<Reign, "epoch" | "timelines"> {
   return { epoch, timelines };
 }

@@ -12,15 +12,16 @@ import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/spent-remedy.ts";
 
+/** The positions that show whether the primary still has the WAL that a standby needs next. */
 export interface WalReach {
   /** The start of the first WAL segment that this standby lacks for its replay. */
   readonly untilLsn: Lsn;
   /**
-   * The start of the primary's oldest WAL, from before this standby was inspected: WAL that it received meanwhile must not count as
-   * missing.
+   * The start of the primary's oldest WAL, as it was before this standby was inspected. The earlier value is
+   * used so that WAL which the standby received meanwhile is not taken as missing.
    */
   readonly primaryFromLsn: Lsn;
-  /** The epoch of that primary. */
+  /** The epoch of the primary that reported `primaryFromLsn`. */
   readonly epoch: Epoch;
 }
 
@@ -28,108 +29,191 @@ export interface WalReach {
 export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
-  /** As in `MemberStatus`. Absent: not known. */
+  /** The id of this member process (see `MemberStatus.bootId`). Absent if unknown. */
   readonly bootId?: string;
-  /** This process has just started, and has not heard a leader yet: its host may be a copy. Absent: it has. */
+  /**
+   * True if this process has just started and has had no contact with a leader yet, so that its host may be a
+   * copy of another host.
+   */
   readonly isUnproven?: boolean;
-  /** Why only a clone can repair this data directory. Null: it is not so. */
+  /** Why only a clone can repair this data directory. Null if the directory needs no clone. */
   readonly needsClone: string | null;
+  /** Whether the old data directory that a clone has replaced is still retained. */
   readonly hasAside: boolean;
-  /** How long this member has known the present epoch, and its fence if there is one. */
+  /** For how long this member has known the present epoch. */
   readonly reignKnownMs: number;
+  /** For how long this member has known that the present epoch is fenced. Null if the epoch is not fenced. */
   readonly fenceKnownMs: number | null;
-  /** The present lease of PostgreSQL. Null: none. */
+  /** The lease that the supervisor holds for PostgreSQL. Null if there is none. */
   readonly lease: MemberStatus["lease"] | null;
-  /** How long PostgreSQL has not answered. Null: it answers, or does not run. */
+  /** For how long PostgreSQL has not answered. Null if it answers, or does not run. */
   readonly unansweredMs: number | null;
-  /** Absent or null: PostgreSQL was not seen to refuse sessions. */
+  /**
+   * Why and for how long PostgreSQL has been refusing sessions. Absent or null if no refusal was observed.
+   */
   readonly refusal?: LastingRefusal | null;
-  /** How long PostgreSQL has been starting. Null: it is not. */
+  /** For how long PostgreSQL has been starting. Null if it is not starting. */
   readonly startingMs: number | null;
-  /** A plan that starts PostgreSQL is being carried out: it may look stopped, and run a moment later. */
+  /**
+   * True while a plan that starts PostgreSQL is being carried out. The server may then appear stopped, and
+   * run a moment later.
+   */
   readonly isBeingStarted?: boolean;
-  /** The primary accepts this standby's connection again and again, but sends it nothing. Absent: no. */
+  /** True if the primary repeatedly accepts this standby's connection, but sends it no WAL. */
   readonly isRefusedWal?: boolean;
-  /** It has had no lasting stream for a while, whatever the cause. Absent: it has. */
+  /** True if this standby has had no lasting WAL stream for a while, whatever the cause. */
   readonly isStarved?: boolean;
-  /** For how long commits have been waiting for this standby to connect. Absent: they do not. */
+  /**
+   * For how long commits have been waiting for this standby to connect. Absent if no commits are waiting for
+   * it.
+   */
   readonly awaitedMs?: number;
-  /** Meanwhile: for how long its replay has not moved. */
+  /** While commits wait for this standby, for how long its replay has made no progress. */
   readonly replayStillMs?: number;
-  /** The member that this standby should follow, and that sent it nothing for a while. Absent or null: none. */
+  /**
+   * The member that should be this standby's upstream, but has sent it no WAL for a while. Absent or null if
+   * there is none.
+   */
   readonly avoidedUpstreamId?: MemberId | null;
-  /** PostgreSQL copies logical slots to standbys, if it is set up for that. Absent: it cannot. */
+  /** True if this PostgreSQL is able to synchronize logical slots to standbys when it is configured to. */
   readonly canCopySlots?: boolean;
-  /** This standby got no WAL through its slot for a while. Absent: it did, or it uses none. */
+  /**
+   * True if this standby has received no WAL through its replication slot for a while, and so should stream
+   * without the slot.
+   */
   readonly avoidsSlot?: boolean;
-  /** How far a standby that receives nothing can replay its own WAL. Absent or null: unknown. */
+  /**
+   * How far a standby that receives nothing can replay with the WAL that it has. Absent or null if unknown.
+   */
   readonly walReach?: WalReach | null;
-  /** Why this standby will not replay any further by itself. Absent or null: no cause is known. */
+  /**
+   * Why this standby's replay will not continue without intervention. Absent or null if no cause is known.
+   */
   readonly obstacle?: LastingObstacle | null;
-  /** How far this data had confirmed WAL when some of it was last found to be damaged. Absent or null: none was. */
+  /**
+   * The position up to which this standby had confirmed WAL when some of that WAL was last found to be
+   * damaged. Absent or null if no damage was found.
+   */
   readonly confirmedWal?: Position | null;
-  /** Of a running primary. Absent or null: nothing is known to have vanished. */
+  /**
+   * Which kind of files has vanished from the `pg_wal` of a running primary. Absent or null if none is known
+   * to have vanished.
+   */
   readonly vanishedWal?: VanishedWal | null;
-  /** The archive does not have WAL that this member needs, or gives it too slowly. Absent: that is not known. */
+  /** True if the archive is known to lack WAL that this member needs, or to deliver it too slowly. */
   readonly isArchiveOfNoHelp?: boolean;
-  /** The backups that this host sees. Absent or null: they were not listed lately. */
+  /** The backups that this host can see. Absent or null if they were not listed recently. */
   readonly backups?: SeenBackups | null;
-  /** Why the clone from a backup has not helped that was tried since this member streamed last. Absent or null: none was. */
+  /**
+   * Why the clone from a backup did not help, if one was tried since this member last streamed. Absent or
+   * null if none was tried.
+   */
   readonly backupCloneProblem?: string | null;
-  /** Absent or null: no clone from a backup runs. */
+  /** The clone from a backup that is running. Absent or null if there is none. */
   readonly backupAttempt?: BackupAttempt | null;
-  /** For how long this member has waited to leave the cohort, for a clone from a backup. Absent: it has not. */
+  /**
+   * For how long this member has been waiting to be removed from the synchronous standbys, so that it can be
+   * cloned from a backup. Absent or 0 if it is not waiting.
+   */
   readonly leavingCohortMs?: number;
-  /** Identifies PostgreSQL's timeline, even if another one has the same number. Absent or null: unknown. */
+  /**
+   * A fingerprint of the first WAL record of PostgreSQL's timeline, which distinguishes that timeline from
+   * another with the same number. Absent or null if unknown.
+   */
   readonly timelineMark?: string | null;
-  /** The data directory contains `standby.signal`: from each start until a promotion. */
+  /**
+   * Whether the data directory contains `standby.signal`, which it does from each start as a standby until a
+   * promotion.
+   */
   readonly hasStandbySignal: boolean;
-  /** For how long no Raft leader has been known here. Absent or null: one is. */
+  /** For how long this member has known no Raft leader. Absent or null if it knows one. */
   readonly leaderlessMs?: number | null;
-  /** Of a primary: for how long no standby has streamed from it that says anything. Absent or null: one does. */
+  /**
+   * On a primary, for how long no responsive standby has been streaming from it. Absent or null if one is
+   * streaming.
+   */
   readonly unwitnessedMs?: number | null;
-  /** The other voters, each with the time since its ports last refused this primary's connections (null: they never did). */
+  /**
+   * The other voters, each with the time since its ports last refused a connection from this primary, or null
+   * if they never did.
+   */
   readonly otherVoters?: readonly { readonly refusedAgoMs: number | null }[];
-  /** The supervisor refuses looks, because a disk is stalled. Absent: it does not. */
+  /** True if the supervisor refuses status requests because a disk is stalled. */
   readonly waitsForDisk?: boolean;
-  /** The disk of PostgreSQL's data is full. */
+  /** True if one of the disks that PostgreSQL uses is full. */
   readonly isDiskFull: boolean;
-  /** There is no space for another WAL segment, which a standby may need to receive more. Absent: there is. */
+  /**
+   * True if the disk has no space for another WAL segment, which a standby may need in order to receive more
+   * WAL.
+   */
   readonly lacksWalRoom?: boolean;
-  /** How often in a row PostgreSQL ended after it had read its data, before it had opened and replayed its WAL. */
+  /**
+   * How many times in a row PostgreSQL has exited after it had read its data, but before it accepted
+   * connections and had replayed its WAL.
+   */
   readonly failedStarts: number;
-  /** Its last words show that its data is at fault. Absent: they do not. */
+  /** True if PostgreSQL's last fatal error shows that its data is damaged. */
   readonly isDamaged?: boolean;
-  /** Absent or null: none since the server was healthy. */
+  /**
+   * The last remedy that the member has tried. Absent or null if it has tried none since the server was last
+   * healthy.
+   */
   readonly triedRemedy?: TriedRemedy | null;
-  /** In this epoch, and since the latest `member reinit`. Absent: none. */
+  /**
+   * The clones and rewinds that have failed in this epoch, and since the latest `member reinit`. Absent if
+   * there are none.
+   */
   readonly failedCopies?: readonly FailedCopy[];
-  /** Hash of the settings in PostgreSQL's files. Null: unknown. */
+  /** The hash of the settings in PostgreSQL's configuration files. Null if unknown. */
   readonly settingsHash: string | null;
-  /** Of the upstream in those files. Null: there is none. Absent: the supervisor takes no addresses, as before release 0.6.0. */
+  /**
+   * The host name and IP addresses of the upstream in PostgreSQL's configuration files. Null if there is no
+   * upstream. Absent if the supervisor does not support addresses, as before release 0.6.0.
+   */
   readonly dialled?: Pick<Upstream, "host" | "addresses"> | null;
-  /** The addresses that host names last had. Absent: none are known. */
+  /** The IP addresses to which each host name last resolved. Absent if none are known. */
   readonly knownAddresses?: ReadonlyMap<string, readonly string[]> | undefined;
-  /** Identifies the running server instance. Absent or null: none runs, or it is unknown. */
+  /**
+   * An id of the running PostgreSQL server, which changes with each start. Absent or null if no server runs,
+   * or if that is unknown.
+   */
   readonly instance?: string | null;
-  /** The supervisor can set rules for applications. Absent: it can. */
+  /** Whether the supervisor supports access rules for applications. The default is true. */
   readonly takesAccess?: boolean;
-  /** The supervisor lets in only the members that it is told. Absent: it does; one of release 0.2.0 does not. */
+  /**
+   * Whether the supervisor can restrict replication to a given list of members. The default is true. A
+   * supervisor of release 0.2.0 cannot.
+   */
   readonly takesMembers?: boolean;
-  /** The supervisor knows the members' password. Absent: it does; one of release 0.3.0 does not. */
+  /**
+   * Whether the supervisor supports the members' password. The default is true. A supervisor of release 0.3.0
+   * does not.
+   */
   readonly takesPassword?: boolean;
-  /** Its replay has stopped where a source has raised a limit that standbys share. Absent: it has not. */
+  /**
+   * True if this standby's replay has stopped because the remote primary has raised a limit that standbys
+   * must match, such as `max_connections`.
+   */
   readonly lacksLimits?: boolean;
-  /** The supervisor knows other sites. Absent: it does; one of release 0.3.0 does not. */
+  /**
+   * Whether the supervisor supports connections to and from other sites. The default is true. A supervisor of
+   * release 0.3.0 does not.
+   */
   readonly takesSites?: boolean;
-  /** The supervisor sees whether PostgreSQL advances. Absent: it does not, as before release 0.5.0. */
+  /**
+   * True if the supervisor reports whether PostgreSQL makes progress. Supervisors before release 0.5.0 do
+   * not.
+   */
   readonly tellsHeadway?: boolean;
-  /** PostgreSQL's files name synchronous standbys. Absent: that is not known. */
+  /** True if PostgreSQL's configuration files are known to have a non-empty `synchronous_standby_names`. */
   readonly hasRule?: boolean;
   readonly upgrade?: UpgradeReport;
-  /** Computes the hash of settings. It is passed in, because `postgres/` renders them. */
+  /**
+   * Computes the hash of settings. The function is passed in because it depends on how `postgres/` renders
+   * the settings.
+   */
   readonly hashSettings: (settings: ManagedSettings) => string;
-  /** Settings of this host: where PostgreSQL listens. */
+  /** The addresses, port and socket directory on which PostgreSQL listens on this host. */
   readonly local: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;
   /** The known statuses of all members. */
   readonly observations: ReadonlyMap<MemberId, Observation>;

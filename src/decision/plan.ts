@@ -5,8 +5,9 @@ import type { UpgradedData, UpgradeStep } from "../cluster/major-upgrade/major-u
 import type { Reason } from "./reasons.ts";
 
 /**
- * A member's next actions on its host, in order. Each can be repeated. The first failure ends the plan, and the next look makes a new
- * one. An empty plan with a reason means "wait".
+ * A member's next actions on its host, in order. Each action can safely be repeated. The first failure aborts
+ * the plan, and the member's next check creates a new one. A plan without actions means "wait", for the given
+ * reason.
  */
 export interface Plan {
   readonly reason: Reason;
@@ -15,79 +16,107 @@ export interface Plan {
   readonly pace: Pace;
 }
 
-/** When to look again. `calm`: events wake the member. `soon`: after tens of milliseconds. `urgent`: a failover waits for it. */
+/**
+ * How soon the member checks again. With `calm` it keeps its idle interval, and relies on events to wake it.
+ * With `soon` it checks after tens of milliseconds. `urgent` is the fastest, for when a failover waits for
+ * this member.
+ */
 export type Pace = "calm" | "soon" | "urgent";
 
-/** One action. `agent/execute.ts` carries it out and decides nothing. */
+/** One action of a plan. `agent/execute.ts` carries out actions, and makes no decisions. */
 export type Action =
   | MachineRequest
   | {
       readonly kind: "stop";
       readonly mode: "fast" | "immediate";
-      /** After this time a fast stop becomes an immediate one. Absent: the default for open sessions. */
+      /**
+       * The time after which a fast shutdown becomes an immediate one. If absent, a default applies, which
+       * counts from the shutdown's last progress.
+       */
       readonly withinMs?: number;
-      /** `withinMs` counts from the last advance of the shutdown. */
+      /** If true, `withinMs` counts from the shutdown's last progress. */
       readonly whileAdvancing?: true;
-      /** A logical consumer gets `withinMs` to confirm its changes, even if it has them all. */
+      /**
+       * If true, a logical consumer gets `withinMs` to confirm its changes, even if it has already received
+       * them all.
+       */
       readonly awaitsConsumers?: true;
-      /** Nothing else has ended what holds up replay. */
+      /** True if the stop is the last resort to unblock replay, because nothing else has worked. */
       readonly freesReplay?: true;
     }
-  /** Has the supervisor begin its part of a major upgrade. The next looks show the result. */
+  /** Makes the supervisor start its step of a major upgrade. Later status reports show the result. */
   | {
       readonly kind: "begin-upgrade-step";
       readonly operationId: string;
       readonly epoch: Epoch;
       readonly step: UpgradeStep;
       readonly to: number;
-      /** `pg_upgrade` is to run on this host's own data. */
+      /** True if `pg_upgrade` is to run on this host's data. */
       readonly isUpgrader?: true;
       readonly isRollback?: true;
-      /** These two are of the new archive. */
+      /** `archiveCommand` and `restoreCommand` are the commands for the new major version's archive. */
       readonly archiveCommand?: string;
       readonly restoreCommand?: string;
       readonly endLsn?: Lsn;
       readonly made?: UpgradedData;
     }
-  /** Brings the supervisor what its step `relink` needs from the primary's host. */
+  /**
+   * Fetches from the primary's host what the supervisor needs for its `relink` step, and passes it to the
+   * supervisor.
+   */
   | { readonly kind: "feed-upgrade"; readonly operationId: string; readonly primaryId: MemberId }
-  /** Puts the upgraded data in place. `epoch` has written its first timeline. */
+  /**
+   * Switches the member to the upgraded data. `epoch` is the epoch that wrote the first timeline of that
+   * data.
+   */
   | { readonly kind: "switch-upgrade"; readonly operationId: string; readonly epoch: Epoch }
-  /** Removes all that the upgrade has made. */
+  /** Removes everything that the upgrade has created. */
   | { readonly kind: "discard-upgrade"; readonly operationId: string; readonly isRollback?: true }
-  /** Finds out which backups this host sees, for a clone. */
+  /** Lists the backups that this host can see, to prepare a clone. */
   | { readonly kind: "list-backups" }
   /** Creates the roles that members need. */
   | { readonly kind: "provision" }
-  /** Ends the pause of replay, or the sessions that it waits for, at `replayedLsn`. */
+  /**
+   * Unblocks replay that is stuck at `replayedLsn`, by lifting its pause or by terminating the sessions that
+   * it waits for.
+   */
   | { readonly kind: "free-replay"; readonly replayedLsn: Lsn }
   /**
-   * Waits until no pooler uses this server. A primary has them paused, for the planned stop `stopId`. If transactions outlast the time, the
-   * operation is given up, or else they fail.
+   * Waits until no pooler uses this server. A primary has the poolers paused for the planned stop `stopId`.
+   * If transactions outlast `withinMs`, the operation is aborted if `mayGiveUp` is true, and otherwise those
+   * transactions fail.
    */
   | {
       readonly kind: "drain-poolers";
       readonly withinMs: number;
       readonly stopId?: string;
       readonly mayGiveUp: boolean;
-      /** The server may go on, so nothing is said of transactions that still run. */
+      /** If true, transactions that still run are not reported, because the server may keep running. */
       readonly isQuiet?: true;
     }
-  /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer; with `whileAdvancing`, stands still for longer. */
+  /**
+   * Runs the SQL command `CHECKPOINT`. With `attemptMs`, the plan continues without the checkpoint if that
+   * fails or takes longer than `attemptMs`. With `whileAdvancing`, `attemptMs` counts from the checkpoint's
+   * last progress.
+   */
   | {
       readonly kind: "checkpoint";
       readonly attemptMs?: number;
       readonly whileAdvancing?: true;
-      /** The checkpoint begins in a new WAL segment, so that no recovery needs an earlier one. */
+      /**
+       * If true, the checkpoint starts in a new WAL segment, so that no recovery needs an earlier segment.
+       */
       readonly isInNewSegment?: true;
     };
 
-/** Does nothing until something changes, and says what it waits for. */
+/**
+ * Returns a plan that does nothing until something changes. The reason says what the member is waiting for.
+ */
 export function wait(reason: Reason, detail: string | null = null, pace: Pace = "calm"): Plan {
   return { reason, detail, actions: [], pace };
 }
 
-/** These actions, in this order. Then the member looks again at once. */
+/** Returns a plan that carries out these actions in order, after which the member checks again at once. */
 export function act(reason: Reason, ...actions: readonly Action[]): Plan {
   return { reason, detail: null, actions, pace: "urgent" };
 }

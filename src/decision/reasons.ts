@@ -1,9 +1,10 @@
 /**
- * Why something is done, or not done. A key in code, a sentence here, a field in log and API: no hold without a reason
- * (F10).
+ * Every reason for which guacamole acts or waits, with the sentence that explains it to users. The code uses
+ * the key, and the log and the API show it as a field, so the keys keep their released spelling. Every hold
+ * has a reason (invariant F10 in `roadmap/0002-failover.md`).
  */
 export const REASONS = {
-  // The leader's side.
+  // Reasons for the decisions of the Raft leader.
   "not-initialized": "PostgreSQL is not initialized yet.",
   initializing: "PostgreSQL is being initialized.",
   "initialization-given-up":
@@ -173,7 +174,7 @@ export const REASONS = {
     "A member cannot leave the synchronous standbys yet: too few others are streaming, so commits would be blocked.",
   "reign-abandoned":
     "The cluster was recovered without its primary: nothing is promoted until an operator chooses ('guacamole recover force-new-group --make-primary').",
-  // Who votes.
+  // Reasons for decisions on the Raft voters and learners.
   "voters-changing": "A change of the Raft voters is in progress.",
   "voters-settled": "The Raft voters need no change.",
   "voters-even": "To keep the number of Raft voters odd, one member does not vote until another joins.",
@@ -187,7 +188,7 @@ export const REASONS = {
   "leader-leaving": "The Raft leader is being removed; another member takes over first.",
   "member-removed": "The member is permanently removed, also from the Raft group.",
   "feature-level-rising": "Every member runs the new release: its features become available.",
-  // The member's side.
+  // Reasons for what a member does with its own PostgreSQL.
   witness: "This member has no PostgreSQL.",
   "supervisor-unreachable": "guacamole's supervisor process, which controls PostgreSQL, is not responding.",
   "data-directory-foreign": "The data directory holds data that this member cannot use; it is not touched.",
@@ -255,7 +256,7 @@ export const REASONS = {
     "The primary is not a member of the recovered cluster. This PostgreSQL is left unchanged, and receives no WAL.",
   "waiting-for-lineage": "The timeline of the new primary is not known yet.",
 
-  // A pooler's side.
+  // Reasons for which a pooler is paused.
   "primary-asks": "The pooler is paused, because a planned stop of the primary is about to begin.",
   "primary-stopped": "The pooler is paused during a planned stop of the primary.",
   "primary-changes": "The pooler is paused until the new primary accepts writes.",
@@ -263,7 +264,10 @@ export const REASONS = {
 
 export type Reason = keyof typeof REASONS;
 
-/** The log, or a member of another release, may name a reason that this release lacks. */
+/**
+ * Checks whether this release knows the reason. The log, or a member that runs another release, may name an
+ * unknown one.
+ */
 export function isReason(reason: string): reason is Reason {
   return Object.hasOwn(REASONS, reason);
 }

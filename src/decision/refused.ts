@@ -1,4 +1,7 @@
-/** A refusal with its sentence, for a decision that a route and a loop share: one answers with it, the other records it. */
+/**
+ * A refusal with its explanation, for decisions that an API route and a loop share. The route sends the
+ * refusal as its answer, and the loop records it.
+ */
 import { err, type Result } from "../base/result.ts";
 import { type ClusterSnapshot, firstStep } from "./cluster-snapshot.ts";
 
@@ -17,14 +20,18 @@ export interface Refused {
   readonly hint: string;
 }
 
+/** The result of a decision: the chosen value, or the refusal. */
 export type Decided<Value> = Result<Value, Refused>;
 
-/** As the result of any decision. */
+/** Returns a refusal that can serve as the result of a decision of any type. */
 export function refused(code: Refused["code"], detail: string, hint: string): Decided<never> {
   return err({ code, detail, hint });
 }
 
-/** The cluster has no reign. `purpose` ends the sentence. */
+/**
+ * Returns the refusal for a cluster that has no epoch, because it is not initialized or is a standby cluster.
+ * @param purpose completes the sentence "There is no primary …".
+ */
 export function noPrimary(snapshot: ClusterSnapshot, purpose: string): Decided<never> {
   const [code, why] =
     snapshot.state.following == null

@@ -2,12 +2,15 @@ import type { MemberStatus } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
 /**
- * The role of a member's PostgreSQL for clients, in Patroni's words for its callbacks. `none`: it is no primary, whatever it was, and does not
- * stream from one yet.
+ * The role in which a member's PostgreSQL serves clients, named as in Patroni's callbacks. `none` means that
+ * the server is not the primary, whatever it was before, and does not stream from one yet.
  */
 export type ServedRole = "primary" | "replica" | "none";
 
-/** The confirmed role. Null: it is about to become primary, or is one that is away for a moment; then no hook runs. */
+/**
+ * Returns the confirmed role of a member's PostgreSQL. Returns null if the server is about to become primary,
+ * or is the primary and briefly unavailable. No hook runs in that case.
+ */
 export function servedRole({ reign }: ClusterState, status: MemberStatus): ServedRole | null {
   const { memberId, postgres, promises, reason } = status;
   if (reign === null) return null;
@@ -16,7 +19,7 @@ export function servedRole({ reign }: ClusterState, status: MemberStatus): Serve
     return reign.fence === null && isStreaming ? "replica" : "none";
   }
   const isOver = reign.fence !== null || promises.pledgedEpoch >= reign.epoch;
-  // Of one that is cut off nobody knows whether it has a successor.
+  // A primary that is isolated from the other members cannot know whether it has been replaced.
   if (isOver || reason === "cut-off") return "none";
   return postgres.kind === "primary" && promises.walEpoch === reign.epoch ? "primary" : null;
 }

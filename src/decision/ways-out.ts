@@ -1,6 +1,9 @@
 import type { Reason } from "./reasons.ts";
 
-/** What an operator can do about each hold: every hold has a way out (F10). */
+/**
+ * What an operator can do about each hold. Every hold has a remedy (invariant F10 in
+ * `roadmap/0002-failover.md`).
+ */
 export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "not-initialized": "Run 'guacamole init'.",
   initializing: "Wait; 'guacamole operation list' shows the progress.",
@@ -99,10 +102,15 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Run 'guacamole recover force-new-group --make-primary' on the member that is to become the primary.",
 };
 
+/** The remedy for `waiting-for-pledges` if no member could be promoted, not even with data loss. */
 const NOBODY_TO_OFFER =
   "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows the state of each. If no member with its own data is left, restore a backup, or use a data directory that 'guacamole status' reports as unknown: 'guacamole restore adopt NAME'.";
 
-/** @param hasOffer some member could be appointed with a loss. Otherwise the command for that is refused, so it is not named (F10). */
+/**
+ * Returns the remedy for a hold, or null if the reason has none.
+ * @param hasOffer whether some member could be promoted with data loss. If none could, `failover
+ * --accept-loss` would be refused, so the remedy must not suggest it (invariant F10).
+ */
 export function wayOutOf(reason: Reason, hasOffer: boolean): string | null {
   return reason === "waiting-for-pledges" && !hasOffer ? NOBODY_TO_OFFER : (WAYS_OUT[reason] ?? null);
 }

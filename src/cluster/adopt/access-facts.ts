@@ -1,4 +1,4 @@
-/** What a running server's host says of who may connect. */
+/** What a host reports about who may connect to its running PostgreSQL, for the plan of an adoption. */
 
 export interface AccessFacts {
   readonly hba: RuleFile;
@@ -6,35 +6,44 @@ export interface AccessFacts {
   readonly hasTls: boolean;
   /** The system user that runs PostgreSQL. */
   readonly systemUser: string;
-  /** Roles whose names begin with `guacamole_`. */
+  /** The roles whose names start with `guacamole_`. */
   readonly roles: readonly FoundRole[];
-  /** Of the database `postgres`. -1: none. */
+  /** The connection limit of the database `postgres`, or -1 if the database has no limit. */
   readonly connectionLimit: number;
 }
 
 export interface FoundRole {
   readonly name: string;
   /**
-   * It replicates and is in `pg_checkpoint`, without limit or the rights of a superuser, and has a password only if it reads files: as guacamole
-   * makes its own. The link's role is not in `pg_checkpoint`, but has a password and owns nothing.
+   * True if the role looks like one that guacamole creates:
+   * - It has `REPLICATION`, has no connection limit, and is not a superuser.
+   * - It has a password only if it may also execute `pg_read_binary_file`.
+   * - If it is the role of the link between two sites, it has a password and owns nothing. Any other role is
+   *   a member of `pg_checkpoint`.
    */
   readonly isAsOurs: boolean;
 }
 
-/** `pg_hba.conf` or `pg_ident.conf`, with the contents of other files in the places that name them. */
+/**
+ * The lines of `pg_hba.conf` or `pg_ident.conf`, with each reference to another file replaced by that file's
+ * contents.
+ */
 export interface RuleFile {
   readonly lines: readonly RuleFileLine[];
-  /** What PostgreSQL would not load, or cannot be read here. */
+  /** The errors in the file: lines that PostgreSQL would not load, and files that guacamole cannot read. */
   readonly faults: readonly RuleFileLine[];
-  /** The other files that it names. */
+  /** The paths of the other files that this file includes or refers to. */
   readonly included: readonly string[];
-  /** Those of all its files that were written after the server last read its configuration. */
+  /**
+   * The paths of the files, among this one and the included ones, that were modified after the server last
+   * loaded its configuration.
+   */
   readonly edited: readonly string[];
 }
 
 export interface RuleFileLine {
-  /** `path:line` */
+  /** The location of the line, as `path:line`. */
   readonly place: string;
-  /** Of a line that is fine, or of the error. */
+  /** The text of the line, or the error message if this is an entry of `RuleFile.faults`. */
   readonly text: string;
 }

@@ -1,8 +1,9 @@
+/** The calls between hosts that an adoption uses. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { ExistingServer } from "./existing-server.ts";
 import type { HostFacts, Needs } from "./host.ts";
 
-/** A host's facts for the plan of a takeover. */
+/** Asks a host for the facts from which an adoption is planned. */
 export const DESCRIBE_HOST = hostCall({
   method: "describe-host",
   deadlineMs: 20_000,
@@ -10,7 +11,10 @@ export const DESCRIBE_HOST = hostCall({
   answer: trusted<HostFacts>,
 });
 
-/** Members of release 0.3.0 plan a takeover from this alone. */
+/**
+ * Asks a host only about its running PostgreSQL. Members of release 0.3.0 plan an adoption from this answer
+ * alone.
+ */
 export const DESCRIBE_EXISTING = hostCall({
   method: "describe-existing",
   deadlineMs: 8_000,
@@ -18,7 +22,10 @@ export const DESCRIBE_EXISTING = hostCall({
   answer: trusted<ExistingServer>,
 });
 
-/** Keeps a member's PostgreSQL from being started as before its takeover. The error says what stays open. */
+/**
+ * Disables the methods by which a member's PostgreSQL was started before its adoption. The error names the
+ * methods that still work.
+ */
 export const CLOSE_FORMER_WAYS = hostCall({
   method: "close-former-ways",
   deadlineMs: 20_000,

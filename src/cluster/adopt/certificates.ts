@@ -1,4 +1,7 @@
-/** The part of a takeover's plan about the server's certificate, and the CAs that it trusts for clients. */
+/**
+ * The part of an adoption's plan that covers the server's certificate, and the CAs that the server trusts for
+ * client certificates.
+ */
 
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import type { HbaRule } from "../hba/hba-rule.ts";
@@ -20,15 +23,20 @@ const DEFAULTS = {
 
 type TlsParameter = keyof typeof DEFAULTS;
 
-/** Its value on the server, or PostgreSQL's default. */
+/**
+ * Returns the value of a TLS parameter on the server, or PostgreSQL's default if the server does not set it.
+ */
 export function tlsSetting({ settings }: ExistingServer, parameter: TlsParameter): string {
   return settings.find(({ name }) => name === parameter)?.value ?? DEFAULTS[parameter];
 }
 
-/** Debian's package makes it for every host, and no CA has signed it. */
+/** The end of the path of the self-signed certificate that Debian's package creates on every host. */
 const PLACEHOLDER = "/ssl-cert-snakeoil.pem";
 
-/** Every host counts, also an empty one: after a failover the clients come there. */
+/**
+ * Plans the TLS settings of every host. Hosts without data are included, because clients connect to them
+ * after a failover.
+ */
 export function planCertificates(takeover: Takeover): PlanPart {
   const hosts = [takeover.primary, ...takeover.others];
   const rules = certificateRules(hosts);
@@ -65,7 +73,11 @@ export function planCertificates(takeover: Takeover): PlanPart {
   };
 }
 
-/** Rules that cannot be read are an obstacle of their own. A server that was released has such rules for its former members. */
+/**
+ * Returns the `pg_hba.conf` rules that ask clients for a certificate. Rules that cannot be parsed are
+ * skipped, because `planRules` reports them as an obstacle. Rules only for guacamole's replication role are
+ * skipped too: a server that `guacamole release` has left has them for its former members.
+ */
 function certificateRules(hosts: readonly TakeoverHost[]): readonly HbaRule[] {
   return hosts
     .flatMap(({ facts: { access } }) => {
@@ -76,12 +88,18 @@ function certificateRules(hosts: readonly TakeoverHost[]): readonly HbaRule[] {
     .filter(({ users }) => users.some((user) => user !== REPLICATION_ROLE));
 }
 
-/** What clients expect of this host: where no server with TLS runs, what they know of the primary. */
+/**
+ * Returns the TLS files that clients expect on this host. If no server with TLS runs there, they expect what
+ * they know from the primary.
+ */
 function formerOn({ primary }: Takeover, { facts }: TakeoverHost): FormerTls | null {
   return facts.tls.former ?? primary.facts.tls.former;
 }
 
-/** The owner's files are used only on a server that asks members for their password. */
+/**
+ * Returns the operator's own certificates that this host will use. They are used only on a server that asks
+ * members for their password.
+ */
 function inUseOn({ member, facts }: TakeoverHost): OwnTlsInUse {
   return member.asksPassword === true ? facts.tls.offered : NO_OWN_TLS;
 }
@@ -90,6 +108,10 @@ function showsPlaceholder(former: FormerTls | null): boolean {
   return former?.certificateFile.endsWith(PLACEHOLDER) === true;
 }
 
+/**
+ * Compares the former TLS files of one host with the ones that it will use, and reports the clients that are
+ * affected.
+ */
 function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: boolean): PlanPart {
   const former = formerOn(takeover, host);
   if (former === null) return {};
@@ -136,6 +158,7 @@ function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: 
 
 type Lacks = Readonly<Record<"certificate" | "authorities" | "revocations", boolean>>;
 
+/** Returns the instructions for naming the missing TLS files in the host's `guacamole.toml`. */
 function wayOut(
   { state, primary, server }: Takeover,
   host: TakeoverHost,
@@ -208,7 +231,7 @@ function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly Pl
     ],
     ["ssl_crl_dir", "", noLists],
   ];
-  // An empty host has no server that could change.
+  // A host without data has no server whose settings could change.
   const former = host.data === null ? null : (serverOn(host) ?? server);
   return after.flatMap(([subject, value, why]) => {
     const before = former === null ? value : tlsSetting(former, subject);

@@ -1,4 +1,7 @@
-/** What a takeover by release 0.3.0 left undone: settings that only the data directories have, and former ways to start the servers. */
+/**
+ * Plans what an adoption by release 0.3.0 left undone: moving the settings that only the data directories
+ * have into the spec, and disabling the former methods of starting the servers.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
@@ -12,16 +15,20 @@ import type { PlannedChange, PlanPart } from "./part.ts";
 import { adoptedLayers, type ReadServer, runsWith, textOf } from "./settings.ts";
 
 export interface Completion extends Required<Pick<PlanPart, "changes" | "warnings" | "obstacles">> {
-  /** They go into the spec. */
+  /** The parameters to add to the spec. */
   readonly parameters: ParameterLayers;
 }
 
-/** That release wrote what a session on the Unix socket is shown, in place of the former value. */
+/**
+ * Checks whether release 0.3.0 may have recorded a wrong value. Instead of the configured value, it wrote
+ * what a session on the Unix socket sees: `(disabled)` for an unused `archive_command`, and 0 for the `tcp_`
+ * parameters.
+ */
 function isMisread({ name, value }: ExistingSetting): boolean {
   return name === "archive_command" ? value === "(disabled)" : name.startsWith("tcp_") && value === "0";
 }
 
-/** Nothing that the spec says already is changed. */
+/** Plans the completion of the adoption. No value that the spec already has is changed. */
 export function planCompletion(takeover: Takeover): Completion {
   const { state, primary, others } = takeover;
   const layers = state.spec.postgres?.parameters ?? {};
@@ -80,7 +87,10 @@ export function planCompletion(takeover: Takeover): Completion {
   };
 }
 
-/** A member's new value must not win over one that the spec has for it, or for a role. */
+/**
+ * Removes each member-specific value that would override what the spec already sets for that member, for the
+ * primary or for the standbys.
+ */
 function belowPresent(
   { cluster = {}, members = {} }: ParameterLayers,
   present: ParameterLayers,
@@ -93,7 +103,10 @@ function belowPresent(
   return { cluster, members: Object.fromEntries(own) };
 }
 
-/** That release put its own limit on slots that had none, without a word. */
+/**
+ * Warns that release 0.3.0 silently applied guacamole's default `max_slot_wal_keep_size` to slots that had no
+ * limit before.
+ */
 function limitedSlots({ server, state }: Takeover): readonly string[] {
   const name = "max_slot_wal_keep_size";
   const isSaid =
@@ -119,7 +132,10 @@ function intoSpec(member: string | null, parameters: Parameters = {}): readonly 
   }));
 }
 
-/** ALTER SYSTEM on the primary does not reach a standby. */
+/**
+ * Lists the values that change on a standby when the primary's settings move into the spec. They can differ
+ * because `ALTER SYSTEM` on the primary does not reach a standby.
+ */
 function asOnPrimary(
   { member, server }: ReadServer,
   { cluster, members }: ParameterLayers,

@@ -1,4 +1,7 @@
-/** What becomes of logical replication: the slots of consumers, the settings that they depend on, and the server's own subscriptions. */
+/**
+ * The part of an adoption's plan that covers logical replication: the logical slots of consumers, the
+ * settings that these slots depend on, and the server's own subscriptions.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { isOn } from "../parameters/check-parameters.ts";
@@ -17,7 +20,10 @@ import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
 import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
 import { FORMER_SLOTS_LEVEL, ownersOf } from "./slots.ts";
 
-/** It comes after the part that puts the parameters into the spec. */
+/**
+ * Plans logical replication. This part must come after `planParameters`, because it edits the parameters that
+ * `planParameters` puts into the spec.
+ */
 export function planConsumers(takeover: Takeover): PlanPart {
   const facts = takeover.primary.facts.slots;
   if (facts === null) return { obstacles: ["The server's replication slots could not be read. Try again."] };
@@ -31,7 +37,10 @@ export function planConsumers(takeover: Takeover): PlanPart {
   ]);
 }
 
-/** @param copies the cluster's standbys will copy logical slots. */
+/**
+ * Lists the changes of the parameters for slot synchronization.
+ * @param copies whether the cluster's standbys will synchronize logical slots from the primary.
+ */
 function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedChange[] {
   const why = copies
     ? "standbys copy the logical slots that have failover = true"
@@ -69,12 +78,18 @@ function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedC
 
 const FEEDBACK = "hot_standby_feedback";
 
-/** What a standby's own files say, it keeps. Of all else it gets the primary's value. */
+/**
+ * Checks whether a host's server sets this parameter itself. A standby keeps such a value, and gets the
+ * primary's value of a parameter that it does not set.
+ */
 function says(host: TakeoverHost, parameter: string): boolean {
   return serverOn(host)?.settings.some(({ name }) => name === parameter) === true;
 }
 
-/** The spec is not to say what guacamole overrides. */
+/**
+ * Removes `hot_standby_feedback = off` from all layers of the spec. guacamole overrides it for slot
+ * synchronization, and the spec must not show a value that is not in effect.
+ */
 function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
   const layers = spec.postgres?.parameters ?? {};
   const off = (layer: Parameters = {}): ParameterChanges =>
@@ -94,7 +109,10 @@ function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
   return postgres === null ? rest : { ...rest, postgres };
 }
 
-/** Consumers wait for standbys that stream through slots of guacamole's. Without room for these they would wait for ever. */
+/**
+ * Checks that `max_replication_slots` allows a slot for each other member. Logical consumers wait for the
+ * standbys that stream through these slots, so they would wait forever if the slots could not be created.
+ */
 function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
   const staying = all.filter(({ name }) => ownersOf(takeover, name).length === 0).length;
   const needed = staying + takeover.others.length;
@@ -117,7 +135,11 @@ function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
   return { changes, obstacles };
 }
 
-/** The standbys that will follow another standby, or read the archive. PostgreSQL copies slots only from the primary. */
+/**
+ * Returns the names of the standbys that will stream from another standby or read the archive. PostgreSQL
+ * synchronizes slots only from the primary.
+ * @param counts `promotable` leaves out the delayed standbys, which are never promoted.
+ */
 function notFollowingPrimary(takeover: Takeover, counts: "all" | "promotable" = "all"): readonly string[] {
   const { state, primary, others } = takeover;
   const { upstreams = {}, delays = {} } = sumOf([planFollowing(takeover)]).spec(state.spec).replication ?? {};
@@ -137,11 +159,16 @@ function ofCascades(takeover: Takeover): PlanPart {
   };
 }
 
+/**
+ * Plans the logical slots of one name: the primary's slot, its copies on standbys, and independent slots of
+ * standbys.
+ */
 function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {
   const original = places.find(({ isOnPrimary }) => isOnPrimary);
   const elsewhere = places.filter(({ isOnPrimary }) => !isOnPrimary);
   const copied = elsewhere.filter((slot) => isCopy(takeover, slot, original));
-  // PostgreSQL goes on with its own copies.
+  // PostgreSQL keeps advancing the copies that it has synchronized itself, if slot synchronization stays on
+  // and the standby streams from the primary. All other copies become stale.
   const apart = notFollowingPrimary(takeover);
   const stale = copied.filter(
     ({ isSynced, member }) => !(isSynced && copies && !apart.includes(member.name)),
@@ -153,7 +180,10 @@ function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boole
   ]);
 }
 
-/** From PostgreSQL 16 on a consumer may have a slot of its own on a standby, of any name. */
+/**
+ * Checks whether a logical slot on a standby is a copy of the primary's slot. The name is not enough: from
+ * PostgreSQL 16 on, a consumer may have an independent slot of any name on a standby.
+ */
 function isCopy(takeover: Takeover, slot: PlacedSlot, original: PlacedSlot | undefined): boolean {
   if (slot.isSynced) return true;
   if (slot.user !== null || original?.database !== slot.database) return false;
@@ -190,7 +220,10 @@ function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCo
   ]);
 }
 
-/** Only what an operator has declared before. A subscriber drops its own slot, which would then count as lost. */
+/**
+ * Declares a logical slot in the spec. This is only for slots that an operator had made permanent in Patroni:
+ * a subscriber drops its slot by itself, and a declared slot would then be reported as lost.
+ */
 function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot): PlanPart {
   const slot = plugin === null || plugin === DEFAULT_PLUGIN ? {} : { plugin };
   if (database === null || isMemberSlot(name)) return {};

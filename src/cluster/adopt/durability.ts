@@ -1,4 +1,7 @@
-/** What commits waited for comes along. Where that cannot be, the operator is asked. */
+/**
+ * The part of an adoption's plan that covers the replication mode. Commits keep waiting for as many standbys
+ * as before. Where the former mode cannot be carried over, the operator has to choose one.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
@@ -12,17 +15,19 @@ import { isStreamOf } from "./streams.ts";
 
 const CHOOSE = "'guacamole adopt --durability quorum' for synchronous replication, or '--durability async'";
 
-/** What the server has now. */
+/** The replication mode that the server has before the adoption. */
 interface Former {
-  /** Null: it has no standbys, or it is not known. */
+  /** Null if the server has no standbys, or if its mode is not known. */
   readonly durability: Durability | null;
-  /** The end of a sentence: where that is from. */
+  /** Where the mode was read from, as the end of a sentence. */
   readonly why: string;
-  /** Sentences about what cannot come along. */
+  /** Sentences about what cannot be carried over. */
   readonly doubts: readonly string[];
 }
 
-/** Also names the changes of `synchronous_standby_names` and `synchronous_commit`. */
+/**
+ * Plans the replication mode, and lists the changes of `synchronous_standby_names` and `synchronous_commit`.
+ */
 export function planDurability(takeover: Takeover): PlanPart {
   const former = formerOf(takeover);
   const chosen = chosenOf(takeover, former.durability);
@@ -126,7 +131,10 @@ function formerOf(takeover: Takeover): Former {
   };
 }
 
-/** Null: the operator has said nothing. */
+/**
+ * Returns the mode that the operator has chosen, in the request or earlier in the spec. Returns null if the
+ * operator has chosen none.
+ */
 function chosenOf({ choices, state: { spec } }: Takeover, former: Durability | null) {
   const isSet = !isSameJson(spec.durability, DEFAULT_QUORUM);
   const mode = choices.durability;
@@ -136,13 +144,18 @@ function chosenOf({ choices, state: { spec } }: Takeover, former: Durability | n
   return { durability: known ?? (mode === "async" ? DEFAULT_ASYNC : DEFAULT_QUORUM), why: "your choice" };
 }
 
+/**
+ * Checks whether a member can be a synchronous standby: it has no `no-sync` tag, in guacamole or in Patroni,
+ * and no apply delay.
+ */
 function mayAcknowledge({ state }: Takeover, { member, facts: { patroni, replication } }: TakeoverHost) {
   const isNoSync = member.tags.isNoSync === true || (patroni?.local.ok && patroni.local.value.tags.isNoSync);
   return isNoSync !== true && (replication?.delayMs ?? 0) === 0 && delayOf(state.spec, member.name) === null;
 }
 
 /**
- * How many standbys a commit waits for. A list without a number means one.
+ * Returns how many standbys a commit waits for under this `synchronous_standby_names`. A list without a
+ * number means one.
  *
  * @see https://www.postgresql.org/docs/current/runtime-config-replication.html (`synchronous_standby_names`)
  */
@@ -151,7 +164,7 @@ function countIn(names: string): number {
   return Number(/^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names)?.[1] ?? 1);
 }
 
-/** A file may spell `on` in other ways. */
+/** Normalizes a value of `synchronous_commit`, because a file may spell `on` as `true`, `yes` or `1`. */
 function levelOf(synchronousCommit: string): string {
   return ["true", "yes", "1"].includes(synchronousCommit) ? "on" : synchronousCommit;
 }
@@ -164,7 +177,7 @@ function namesChange(
 ): readonly PlannedChange[] {
   const { state, primary, others } = takeover;
   const k = durability.mode === "quorum" ? Math.min(durability.synchronousStandbys, able.length) : 0;
-  // A standby in a cascade counts only where too few others do.
+  // Cascaded standbys are listed only if too few standbys stream directly from the primary.
   const direct = able.filter((host) => !isToCascade(takeover, host));
   const after = renderSynchronousStandbyNames(
     k,
@@ -178,7 +191,8 @@ function namesChange(
     after: after === "" ? "empty" : after,
     why: `durability ${durability.mode}: ${why}`,
   });
-  // A standby carries the rule that it would begin with as primary.
+  // The change applies to all members, because a standby already has the value with which it would start as
+  // the primary.
   if (k > 0) return [change(null, namesOn(primary))];
   return [primary, ...others].flatMap((host) =>
     namesOn(host) === "" ? [] : [change(host.member.name, namesOn(host))],

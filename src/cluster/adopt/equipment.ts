@@ -1,15 +1,21 @@
-/** What the other hosts need for the primary's data: packages of extensions, and places for tablespaces. */
+/**
+ * The part of an adoption's plan that checks what the hosts need for the primary's data: PostgreSQL's
+ * programs, the packages of extensions, directories for tablespaces, and readable files.
+ */
 import type { ExistingServer } from "./existing-server.ts";
 import type { Needs, Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** Its major, and where its tablespaces lie. */
+/** Returns the server's major version and the directories of its tablespaces. */
 export function needsOf({ version, tablespaces }: ExistingServer): Needs {
   const directories = tablespaces.flatMap((each) => / \((\/.*)\)$/.exec(each)?.[1] ?? []);
   return { major: Number.parseInt(version, 10), directories };
 }
 
-/** An extension that the primary's own host lacks works nowhere, and is no obstacle. */
+/**
+ * Reports each missing prerequisite as an obstacle. An extension that the primary's host lacks too is no
+ * obstacle, because it does not work before the adoption either.
+ */
 export function planEquipment({ server, primary, others }: Takeover): PlanPart {
   const needed = server.extensions.filter(
     (name) => primary.facts.equipment.extensions?.includes(name) ?? true,

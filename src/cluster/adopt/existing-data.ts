@@ -1,4 +1,7 @@
-/** PostgreSQL data on a member's host that is not the cluster's yet, and whether it can become a standby as it is. */
+/**
+ * Describes PostgreSQL data on a member's host that does not belong to the cluster yet, and decides whether
+ * that data can become a standby without a clone.
+ */
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position } from "../../base/lsn.ts";
 import type { FoundData } from "../failover/noted-data.ts";
@@ -8,17 +11,23 @@ import type { Balancing } from "../status/balancing.ts";
 
 export interface ExistingData {
   readonly systemIdentifier: string;
-  /** What its server is, by its files. Null: none runs. */
+  /** The role of the server that runs on this data, judging by its files. Null if no server runs. */
   readonly serves: "primary" | "standby" | null;
-  /** Another program that starts, stops and promotes this server: `patroni (process 123)`. Null: none that is known. */
+  /**
+   * Another program that starts, stops and promotes this server, such as `patroni (process 123)`. Null if
+   * none is known.
+   */
   readonly manager: string | null;
-  /** Its Patroni has ended without a pause, so the others may have replaced this server. Absent: not so. */
+  /**
+   * Set if this server's Patroni has exited without being paused, so the other Patroni members may have
+   * promoted another primary.
+   */
   readonly mayBeReplaced?: true;
-  /** Patroni's tags for load balancers. Absent: none are known. */
+  /** Patroni's tags for load balancers. Absent if none are known. */
   readonly balancing?: Balancing;
 }
 
-/** The reign that such data is to follow, with the primary's history. */
+/** The epoch that an adopted standby is to follow, with the primary's timeline history. */
 export interface StandbyToBe {
   readonly systemIdentifier: string;
   readonly epoch: Epoch;
@@ -26,34 +35,41 @@ export interface StandbyToBe {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
   readonly source: Upstream;
-  /** Its copies of logical slots that nothing would move on. Absent: none. */
+  /**
+   * The names of this standby's copies of logical slots that nothing would advance. Absent if there are none.
+   */
   readonly staleSlots?: readonly string[];
 }
 
-/** By these words the leader knows a refusal that will not pass by itself. */
+/** The leader recognizes a permanent refusal to adopt a standby by this phrase in the member's status. */
 export const KEPT_AS_IT_IS = "is kept as it is";
 export const TO_HAVE_IT_CLONED =
   "To have it cloned, stop the PostgreSQL that runs there, and rename the directory";
 
-/** What the data says of itself, beyond `FoundData`. */
+/** What a data directory shows about its history, in addition to `FoundData`. */
 export interface StandbyData extends FoundData {
-  /** Its files may have anything up to here. Null: it is no standby. */
+  /**
+   * The position up to which a standby's data files may contain changes. Null if the data is not a standby's,
+   * or is a clone that has not reached the end of its backup.
+   */
   readonly consistentAt: Position | null;
-  /** Whether its WAL goes on after this position of its newest timeline. */
+  /** Checks whether the WAL of the data's newest timeline continues after this LSN. */
   readonly continuesAfter: (lsn: Lsn) => boolean;
 }
 
-/** What the files of a data directory say of its history. */
+/** What the files of a data directory show about its history, in a form that can be sent to another host. */
 export interface HistoryFacts {
   readonly data: Omit<StandbyData, "continuesAfter">;
-  /** Where its oldest WAL file begins, and its newest page. */
+  /** The LSN at which the oldest WAL segment starts. */
   readonly fromLsn: Lsn;
+  /** The LSN at which the newest WAL page starts. */
   readonly newestLsn: Lsn;
 }
 
 /**
- * Why this is not a beginning of the primary's history, by its files, as a clause. Null: it is, unless another server wrote a timeline of the
- * same number (which only the WAL itself shows).
+ * Returns a clause that says why the data's history is not a prefix of the primary's, judging by its files.
+ * Returns null if it appears to be one. Another server may still have written a timeline with the same
+ * number, which only a comparison of the WAL itself reveals.
  */
 export function whyNoStandby(
   data: StandbyData,

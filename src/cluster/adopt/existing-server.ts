@@ -1,50 +1,57 @@
-/** What a PostgreSQL that ran before guacamole came says of itself. Members of release 0.3.0 read it, too. */
+/**
+ * What is read from a PostgreSQL that was running before guacamole was installed. Members of release 0.3.0
+ * read this structure too.
+ */
 
 import type { ServerSetting } from "../parameters/server-settings.ts";
 
 export interface ExistingServer {
   readonly version: string;
-  /** It follows another server. */
+  /** True if the server is in recovery. */
   readonly isStandby: boolean;
-  /** A role `postgres` exists, is a superuser and may log in. */
+  /** True if the role `postgres` exists, is a superuser and may log in. */
   readonly hasSuperuser: boolean;
   readonly configFile: string;
+  /** The text of `pg_hba.conf`. */
   readonly hba: string;
+  /** The text of `pg_ident.conf`. */
   readonly ident: string;
-  /** What its files and its command line set, with units. */
+  /** The parameters that the server's files and its command line set. The values include their units. */
   readonly settings: readonly ExistingSetting[];
-  /** All of them, also those with defaults. Absent: not known. */
+  /** All parameters, including the ones that have their default value. Absent if not known. */
   readonly parameters?: readonly ExistingParameter[];
-  /** Values in its files that are not in force. Absent: not known. */
+  /** The values in the server's files that are not in effect. Absent if not known. */
   readonly pending?: readonly { readonly name: string; readonly value: string }[];
   readonly databases: readonly { readonly name: string; readonly bytes: number }[];
-  /** Each with its directory. */
+  /** The tablespaces, each as `name (directory)`. */
   readonly tablespaces: readonly string[];
   readonly slots: readonly ExistingSlot[];
-  /** What streams from it. */
+  /** The clients that stream WAL from the server, from `pg_stat_replication`. */
   readonly standbys: readonly ExistingStandby[];
-  /** Of all databases, without those of PostgreSQL itself. */
+  /** The extensions of all databases that allow connections, except `plpgsql`. */
   readonly extensions: readonly string[];
-  /** Tables and sequences, as `database.schema.name`. Absent: not known. */
+  /** The unlogged tables and sequences, named as `database.schema.name`. Absent if not known. */
   readonly unlogged?: readonly { readonly name: string; readonly isFilled: boolean }[];
-  /** The archive refuses this WAL file. Null: it takes all, or there is none. */
+  /** The WAL file at which archiving is failing. Null if archiving works or is off. */
   readonly refusedWal: string | null;
-  /** The systemd service that started it. Null: none, or that is not known. */
+  /** The systemd service that started the server. Null if there is none, or it is not known. */
   readonly service: string | null;
-  /** As in `ExistingData`. */
+  /** Another program that manages the server, as in `ExistingData.manager`. */
   readonly manager: string | null;
 }
 
 export interface ExistingSlot {
   readonly name: string;
   readonly isLogical: boolean;
-  /** The standby with this name, or at this address, uses it. Null: nobody does. */
+  /**
+   * The `application_name` of the connection that uses the slot. Null if no replication connection uses it.
+   */
   readonly usedBy: string | null;
 }
 
 export interface ExistingStandby {
   readonly name: string;
-  /** Null: it is on the same host, over the Unix socket. */
+  /** Null if the client is connected over the Unix socket. */
   readonly address: string | null;
   readonly state: string;
 }
@@ -55,5 +62,5 @@ export interface ExistingSetting {
   readonly source: "file" | "command-line" | "alter-system";
 }
 
-/** A parameter with the value in force. The name is in lower case. */
+/** A parameter with the value that is in effect. The name is in lower case. */
 export type ExistingParameter = Pick<ServerSetting, "name" | "setting" | "unit" | "type" | "choices">;

@@ -1,4 +1,4 @@
-/** Standbys that follow another standby, or replay late, go on doing so. */
+/** The part of an adoption's plan that keeps cascading replication and delayed standbys as they are. */
 import { formatDuration } from "../../base/duration.ts";
 import { isCascaded } from "../failover/outside-cohort.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
@@ -9,7 +9,10 @@ import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host
 import type { PlanPart } from "./part.ts";
 import { feederOf } from "./streams.ts";
 
-/** What the cluster has for a member already stays. */
+/**
+ * Puts the standbys' upstreams and apply delays into the spec. An upstream or delay that the spec already has
+ * for a member is not replaced.
+ */
 export function planFollowing(takeover: Takeover): PlanPart {
   const { state, primary } = takeover;
   const standbys = standbyHosts(takeover);
@@ -62,19 +65,29 @@ export function planFollowing(takeover: Takeover): PlanPart {
   };
 }
 
-/** Whether it will follow another standby: only the primary hears acknowledgements. */
+/**
+ * Checks whether a standby will stream from another standby. The primary receives no acknowledgements from
+ * such a standby.
+ */
 export function isToCascade(takeover: Takeover, { member }: TakeoverHost): boolean {
   const spec = planFollowing(takeover).spec?.(takeover.state.spec) ?? takeover.state.spec;
   return isCascaded({ ...takeover.state, spec }, takeover.primary.member.id, member);
 }
 
-/** Patroni passes over a tag that names no other member. */
+/**
+ * Returns the host that Patroni's tag `replicatefrom` names. As in Patroni, a tag that names no other member
+ * is ignored.
+ */
 function namedByPatroni(host: TakeoverHost, hosts: readonly TakeoverHost[]): TakeoverHost | null {
   const local = host.facts.patroni?.local;
   const name = local?.ok === true ? local.value.tags.replicateFrom : null;
   return hosts.find((each) => name !== null && each !== host && each.facts.patroni?.name === name) ?? null;
 }
 
+/**
+ * Warns if a standby's replication settings could not be read, or if it streams from a server that was not
+ * recognized as a member's.
+ */
 function unknownOf(host: TakeoverHost, hosts: readonly TakeoverHost[], spec: ClusterSpec): readonly string[] {
   const { name } = host.member;
   const { replication } = host.facts;

@@ -1,70 +1,94 @@
-/** The ways in which PostgreSQL was started on a host before guacamole came. Each would start a second primary after a failover. */
+/**
+ * The methods by which PostgreSQL was started on a host before its adoption: configuration files, Debian's
+ * `start.conf`, systemd units, and other HA managers.
+ *
+ * A primary's data has no `standby.signal`, so each of these methods could start a second primary after a
+ * failover. This file describes them, and decides which of them still have to be disabled.
+ */
 import { shellWord } from "../replication/slot-advice.ts";
 
-/** Programs that start, stop or promote a server. */
+/** The other HA managers that guacamole recognizes. They start, stop or promote a server. */
 export const MANAGERS = ["patroni", "pg_autoctl", "repmgrd"] as const;
 export type Manager = (typeof MANAGERS)[number];
 
+/** The methods by which PostgreSQL could be started on one host without guacamole. */
 export interface FormerWays {
   readonly configurations: readonly FormerConfiguration[];
   readonly units: readonly FormerUnit[];
-  /** Why systemd's units are not known. Null: they are, or there is no systemd. */
+  /** Why systemd's units could not be listed. Null if they were listed, or if the host has no systemd. */
   readonly whyNoUnits: string | null;
-  /** As in `ExistingData`. */
+  /** Another program that manages the server, as in `ExistingData.manager`. */
   readonly manager: string | null;
-  /** In a configuration file, this line keeps PostgreSQL from starting once the data is the cluster's. */
+  /**
+   * The line that, in a configuration file, keeps PostgreSQL from starting once the data belongs to the
+   * cluster.
+   */
   readonly guardLine: string;
 }
 
-/** A `postgresql.conf` for this data directory that is not the directory's own. */
+/** A `postgresql.conf` that points to this data directory, other than the one inside the directory. */
 export interface FormerConfiguration {
   readonly file: string;
   readonly isGuarded: boolean;
   readonly isWritable: boolean;
-  /** Null: it is not of a Debian cluster. */
+  /** The `start.conf` beside the file. Null if the file does not belong to a Debian cluster. */
   readonly start: StartConf | null;
 }
 
-/** Debian starts every cluster at boot whose `start.conf` says `auto`, or that has none, whether its unit is enabled or not. */
+/**
+ * A Debian cluster's `start.conf`. At boot, Debian starts every cluster whose `start.conf` contains `auto` or
+ * is missing, even if the cluster's unit is disabled.
+ */
 export interface StartConf {
   readonly file: string;
   readonly mode: "auto" | "manual" | "disabled";
   readonly isWritable: boolean;
 }
 
-/** A service of systemd that starts PostgreSQL on this data directory, or a manager for it. */
+/** A systemd service that starts PostgreSQL on this data directory, or starts an HA manager for it. */
 export interface FormerUnit {
   readonly name: string;
-  /** `debian`: an instance of `postgresql@.service`, which obeys `start.conf`. */
+  /**
+   * What the unit starts. `debian` stands for an instance of `postgresql@.service`, which obeys `start.conf`.
+   */
   readonly runs: "postgres" | "debian" | Manager;
   readonly file: string;
   readonly isEnabled: boolean;
-  /** Units that start it even if it is disabled. */
+  /** The units that start this unit even if it is disabled. */
   readonly startedBy: readonly string[];
   readonly isActive: boolean;
-  /** Its `Restart=`. */
+  /** The value of the unit's `Restart=`. */
   readonly restart: string;
-  /** It stays active when its server has ended, and has an `ExecStop=`. */
+  /**
+   * True if the unit stays active after its server has exited and has an `ExecStop=`, which could later stop
+   * guacamole's server.
+   */
   readonly stopsLater: boolean;
 }
 
-/** A way that is open, and what closes it without stopping PostgreSQL. */
+/**
+ * Something on a host that endangers the cluster's data, such as a former start method that still works.
+ * `what` describes the danger, and `remedy` says how to remove it.
+ */
 export interface OpenWay {
   readonly what: string;
   readonly remedy: string;
 }
 
-/** A clause. */
+/** Returns the clause of a warning that systemd's units could not be listed. */
 export function unknownUnits(why: string): string {
   return `it is not known which of systemd's services start PostgreSQL (${why}): disable them yourself`;
 }
 
-/** For a refusal. */
+/** Joins a hazard and its remedy into the text of a refusal. */
 export function sentenceOf({ what, remedy }: OpenWay): string {
   return `${what}. ${remedy}`;
 }
 
-/** The open ways that guacamole cannot or may not close. */
+/**
+ * Returns the working start methods that guacamole cannot or may not disable, so that an administrator has
+ * to.
+ */
 export function leftToRoot(ways: FormerWays): readonly OpenWay[] {
   const readOnly = ({ what, remedy }: OpenWay) => ({
     what: `${what}, and guacamole may not write to it`,
@@ -80,9 +104,10 @@ export function leftToRoot(ways: FormerWays): readonly OpenWay[] {
 }
 
 /**
- * Every open way to data that is the cluster's.
+ * Returns every former method that can still start a server on the cluster's data.
  *
- * @param hasGuard the file that `guardLine` names exists: without it the line does nothing.
+ * @param hasGuard whether the file that `guardLine` includes exists. Without that file the line has no
+ * effect.
  */
 export function openWays(ways: FormerWays, hasGuard: boolean): readonly OpenWay[] {
   return [
@@ -105,7 +130,7 @@ function openStart({ file, mode }: StartConf): OpenWay {
   };
 }
 
-/** A line for `start.conf`, by which `release` knows its former mode. */
+/** Returns the comment line for `start.conf` from which `guacamole release` learns the former mode. */
 export function startNote(mode: StartConf["mode"]): string {
   return `# guacamole starts this PostgreSQL. Before: ${mode}`;
 }
@@ -117,7 +142,7 @@ function openFile(file: string, guardLine: string): OpenWay {
   };
 }
 
-/** Puts the guard at the end of the file. */
+/** Returns the shell command that appends the guard line to a configuration file. */
 export function guardCommand(file: string, guardLine: string): string {
   return `printf '\\n%s\\n' ${pathWord(guardLine)} >> ${pathWord(file)}`;
 }
@@ -132,15 +157,15 @@ function openUnit(unit: FormerUnit): readonly OpenWay[] {
   const isManager = runs !== "postgres" && runs !== "debian";
   const starts = `starts ${isManager ? runs : "PostgreSQL"}`;
   if (isManager && isActive) {
-    // `--now` does not stop a script in /etc/init.d, such as Debian's for repmgrd.
+    // `systemctl disable --now` does not stop a script in /etc/init.d, such as Debian's script for repmgrd.
     const command = `systemctl disable ${pathWord(name)} && systemctl stop ${pathWord(name)}`;
     return [{ what: `${name} runs ${runs}`, remedy: `${BEFORE_STOP[runs]}${asRoot(command)}` }];
   }
-  // A masked unit has no commands any more, and what runs in it runs on.
+  // A masked unit has no commands to run, and its running processes continue.
   const masked = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
   if (isActive && unit.restart !== "no") {
     const what = `${name} would start PostgreSQL again when guacamole stops it (Restart=${unit.restart})`;
-    // Debian's unit is needed again after a release.
+    // Debian's unit is not masked, because it is needed again after `guacamole release`.
     return runs === "debian" ? [{ what, remedy: asRoot(noRestartCommand(name)) }] : masked(what);
   }
   if (isActive && unit.stopsLater)
@@ -151,13 +176,17 @@ function openUnit(unit: FormerUnit): readonly OpenWay[] {
   return [{ what: `${name} ${starts} at each boot`, remedy: asRoot(`systemctl disable ${pathWord(name)}`) }];
 }
 
+/** What an administrator has to do or know before stopping each HA manager. */
 const BEFORE_STOP: Readonly<Record<Manager, string>> = {
   patroni: "First 'patronictl pause --wait', or it stops PostgreSQL. ",
   pg_autoctl: "Its PostgreSQL stops with it: begin with the standbys, and start each again with pg_ctl. ",
   repmgrd: "",
 };
 
-/** systemd masks by a link in the place where an administrator's own unit lies. */
+/**
+ * Returns the command that masks a unit. systemd masks a unit with a link in /etc/systemd/system, so a unit
+ * file at that path has to be moved away first.
+ */
 function maskCommand({ name, file }: FormerUnit): string {
   const mask = `systemctl mask ${pathWord(name)}`;
   if (file !== `/etc/systemd/system/${name}`) return mask;
@@ -170,12 +199,12 @@ function noRestartCommand(name: string): string {
   return `mkdir -p ${pathWord(directory)} && printf '[Service]\\nRestart=no\\n' > ${file} && systemctl daemon-reload`;
 }
 
-/** A remedy. */
+/** Formats a command as a remedy that root has to run. */
 export function asRoot(command: string): string {
   return `As root: ${command}`;
 }
 
-/** As `shellWord`, but a usual path or unit stays without quotes. */
+/** Quotes text as `shellWord` does, but leaves an ordinary path or unit name without quotes. */
 export function pathWord(text: string): string {
   return /^[\w@./-]+$/.test(text) ? text : shellWord(text);
 }

@@ -1,8 +1,12 @@
+/** The part of an adoption's plan that disables the former methods of starting PostgreSQL. */
 import { leftToRoot, sentenceOf, unknownUnits } from "./former-starts.ts";
 import type { Takeover, TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 
-/** What guacamole changes on each host, and what it leaves to root. */
+/**
+ * Lists the files that guacamole changes on each host. Whatever only an administrator can disable is an
+ * obstacle.
+ */
 export function planFormerWays({ primary, others }: Takeover): PlanPart {
   const hosts = [primary, ...others];
   return {
@@ -11,7 +15,8 @@ export function planFormerWays({ primary, others }: Takeover): PlanPart {
       former.whyNoUnits === null ? [] : [`On ${member.name} ${unknownUnits(former.whyNoUnits)}.`],
     ),
     obstacles: hosts.flatMap(({ member, data, facts: { former } }) =>
-      // The manager of a host with data is named with its server.
+      // On a host with data, the part that checks the servers reports another HA manager, so it is not
+      // reported twice.
       leftToRoot(data == null ? former : { ...former, manager: null }).map(
         (way) => `On ${member.name}, ${sentenceOf(way)}`,
       ),

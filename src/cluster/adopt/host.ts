@@ -1,4 +1,7 @@
-/** What a takeover is planned from: the cluster as it is, and what each host says of itself. */
+/**
+ * The input from which an adoption is planned: the cluster state, and the facts that each host reports about
+ * itself.
+ */
 
 import type { Result } from "../../base/result.ts";
 import type { Member } from "../member.ts";
@@ -13,99 +16,123 @@ import type { ReplicationFacts } from "./replication-facts.ts";
 import type { SlotFacts } from "./slot-facts.ts";
 import type { TlsFacts } from "./tls-facts.ts";
 
-/** The answer of a host with PostgreSQL, also where its data directory is empty. */
+/**
+ * What the host of a data member reports for an adoption. A host with an empty data directory reports too.
+ */
 export interface HostFacts {
-  /** The error says why no server was read: none runs, or it lets nobody in. */
+  /**
+   * The running server. The error says why it was not read, for example because none runs or it refuses the
+   * login.
+   */
   readonly server: Result<ExistingServer, string>;
   readonly tls: TlsFacts;
-  /** Null: nothing shows that Patroni has managed this data. */
+  /** Null if there is no evidence that Patroni has managed this data. */
   readonly patroni: PatroniFacts | null;
-  /** Null: no server was read. */
+  /** Null if no running server was read. */
   readonly replication: ReplicationFacts | null;
-  /** Null, as the next: no server was read. */
+  /** Null if no running server was read. */
   readonly slots: SlotFacts | null;
+  /** Null if no running server was read. */
   readonly access: AccessFacts | null;
-  /** Null: there is no data, or it cannot be read. */
+  /** Null if the host has no data, or the data cannot be read. */
   readonly history: HistoryFacts | null;
+  /** The methods by which PostgreSQL could be started on this host without guacamole. */
   readonly former: FormerWays;
-  /** Its data starts only under guacamole already. */
+  /** True if the start guard of an adoption is already installed, so that only guacamole starts this data. */
   readonly isGuarded: boolean;
   readonly equipment: Equipment;
-  /** Names of that server's environment variables which ours would not have as they are. */
+  /**
+   * The names of the running server's environment variables that would be missing or different under
+   * guacamole.
+   */
   readonly lostEnvironment: readonly string[];
-  /** The member adds it to its supervisor's answer. */
+  /** The settings that guacamole will apply on this host. The member adds them to its supervisor's answer. */
   readonly own?: OwnSettings;
 }
 
-/** What a host has for the primary's data. */
+/** Which of the things that the primary's data needs are present on a host. */
 export interface Equipment {
-  /** Those that are installed. Null: not known. */
+  /** The installed extensions. Null if not known. */
   readonly extensions: readonly string[] | null;
-  /** Of the directories that it was asked about, those in which PostgreSQL's system user can make nothing. */
+  /** The directories of the request in which PostgreSQL's system user cannot create files. */
   readonly closedDirectories: readonly string[];
-  /** Why it has no programs of the primary's major. Null: it has. */
+  /** Why the host has no PostgreSQL programs of the primary's major version. Null if it has them. */
   readonly whyNoPrograms: string | null;
-  /** What that user cannot read in its own data directory. */
+  /** The paths in the host's data directory that PostgreSQL's system user cannot read. */
   readonly unreadable: readonly string[];
 }
 
-/** What the primary's data needs of another host. */
+/** What the primary's data requires of another host. */
 export interface Needs {
-  /** Null: that of the host's own data. */
+  /** The major version of PostgreSQL. If null, the host checks for the version of its own data. */
   readonly major: number | null;
+  /** The directories of the primary's tablespaces. */
   readonly directories: readonly string[];
 }
 
-/** What guacamole sets on a host, by the names of the parameters. */
+/** The settings that guacamole will apply on a host, by parameter name. */
 export interface OwnSettings {
-  /** Where nobody says anything else. */
+  /** guacamole's defaults, which apply unless the parameter is set elsewhere. */
   readonly defaults: Parameters;
+  /** The parameters that guacamole sets while the server is the primary. */
   readonly primary: Parameters;
+  /** The parameters that guacamole sets while the server is a standby. */
   readonly standby: Parameters;
   readonly logFile: string;
-  /** Why its address cannot be opened now, by whichever server has it. Null: it is free. */
+  /**
+   * The error code with which listening on PostgreSQL's address fails at present, even if the server to be
+   * adopted is what uses the port. Null if the port is free.
+   */
   readonly whyNoPort: string | null;
-  /** Its system user may make files in the directory for the Unix socket. */
+  /** True if files can be created in the directory for the Unix socket. */
   readonly canMakeSocket: boolean;
 }
 
 export interface TakeoverHost {
   readonly member: Member;
-  /** Null: its data directory is empty. Undefined: it holds something that is no PostgreSQL of this major, or is not known. */
+  /**
+   * The data on the host that is not the cluster's yet. Null if the member reports no such data, as with an
+   * empty data directory. Undefined if the directory holds something that is not PostgreSQL data of this
+   * major version, or is not known.
+   */
   readonly data: ExistingData | null | undefined;
   readonly facts: HostFacts;
 }
 
-/** What the operator has said in the request. */
+/** The options that the operator has given in the request. */
 export interface TakeoverChoices {
   readonly durability?: "quorum" | "async";
-  /** The contents of unlogged tables are given up. */
+  /** If true, the operator accepts that unlogged tables are emptied. */
   readonly emptyUnlogged?: boolean;
 }
 
+/** Everything that the plan of an adoption is computed from. */
 export interface Takeover {
   readonly state: ClusterState;
   readonly primary: TakeoverHost;
-  /** The server on `primary`. */
+  /** The server that runs on the host `primary`. */
   readonly server: ExistingServer;
-  /** The other members with PostgreSQL that have answered. */
+  /** The other data members that have answered. */
   readonly others: readonly TakeoverHost[];
   readonly choices: TakeoverChoices;
 }
 
-/** The other hosts that have a copy of the primary's data. */
+/** Returns the other hosts whose data has the primary's system identifier. */
 export function standbyHosts({ primary, others }: Takeover): readonly TakeoverHost[] {
   return others.filter(
     ({ data }) => data != null && data.systemIdentifier === primary.data?.systemIdentifier,
   );
 }
 
-/** Null: it was not read. */
+/** Returns the server that runs on a host, or null if it was not read. */
 export function serverOn({ facts }: TakeoverHost): ExistingServer | null {
   return facts.server.ok ? facts.server.value : null;
 }
 
-/** The host in the address of its PostgreSQL, as `pg_stat_replication` shows it. */
+/**
+ * Returns the host part of the member's PostgreSQL address, without brackets, as `pg_stat_replication` shows
+ * an address.
+ */
 export function addressOf({ member: { postgresAddress } }: TakeoverHost): string {
   return postgresAddress.slice(0, postgresAddress.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
 }

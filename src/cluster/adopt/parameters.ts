@@ -1,4 +1,6 @@
-/** The parameters of each server before and after a takeover. */
+/**
+ * The part of an adoption's plan that compares the parameters of each server before and after the adoption.
+ */
 
 import { keysInCommands } from "../parameters/judge-commands.ts";
 import { ownerOf, USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
@@ -24,18 +26,22 @@ import {
   textOf,
 } from "./settings.ts";
 
-/** The parts of the plan for certificates, durability and slots name these. */
+/**
+ * The parameters that other parts of the plan report: the parts for certificates, the replication mode,
+ * delayed standbys and slots.
+ */
 const NAMED_ELSEWHERE: ReadonlySet<string> = new Set([
   ...["ssl", "ssl_ca_file", "ssl_cert_file", "ssl_key_file", "ssl_crl_file", "ssl_crl_dir"],
   ...["synchronous_commit", "synchronous_standby_names", "recovery_min_apply_delay"],
   ...["hot_standby_feedback", "primary_slot_name", "sync_replication_slots", "synchronized_standby_slots"],
 ]);
 
+/** A host whose running server could be read. */
 interface ReadHost extends TakeoverHost {
   readonly server: ExistingServer;
 }
 
-/** Puts the servers' parameters into the spec, and names each value that is different afterwards. */
+/** Puts the servers' parameters into the spec, and lists each value that is different after the adoption. */
 export function planParameters(takeover: Takeover): PlanPart {
   const primary = { ...takeover.primary, server: takeover.server };
   const standbys = standbyHosts(takeover).flatMap((host) => {
@@ -83,7 +89,7 @@ export function planParameters(takeover: Takeover): PlanPart {
   };
 }
 
-/** A value for people: without passwords, and visible if it is empty. */
+/** Returns a parameter's value for display, with its secrets masked. An empty value is not masked. */
 export function shownSetting(name: string, value: string): string {
   return maskedSetting(name, value, isOwnSecret);
 }
@@ -108,7 +114,8 @@ function changesOn(
   };
   const names = new Set([...Object.keys(after), ...server.settings.map(({ name }) => name)]);
   const changes = [...names].sort().flatMap((name) => {
-    // What is set nowhere any more has PostgreSQL's default, like the primary's.
+    // A standby's parameter that is not set anywhere after the adoption has PostgreSQL's default, which the
+    // primary's value shows.
     const value =
       after[name] ?? (role === "standby" && ownerOf(name) === null ? valueOn(primary.server, name) : null);
     if (NAMED_ELSEWHERE.has(name) || (value !== null && runsWith(server, name, value))) return [];
@@ -126,14 +133,18 @@ function changesOn(
   return [...changes, { member: member.name, ...log, why: "guacamole starts the server" }];
 }
 
-/** Null: that server does not know the parameter. */
+/** Returns the value with which a server runs, or null if the server does not know the parameter. */
 function valueOn({ settings, parameters }: ExistingServer, name: string): string | null {
   const parameter = parameters?.find((each) => each.name === name);
   const said = settings.find((each) => each.name === name)?.value;
   return said ?? (parameter === undefined ? null : textOf(parameter));
 }
 
-/** @param configured the values of the spec. */
+/**
+ * Returns the reason why a parameter changes.
+ * @param configured the values from the primary's settings and from the spec.
+ * @param isPrimarys whether the server is a standby and the primary sets this parameter.
+ */
 function whyChanged(name: string, configured: Parameters, isPrimarys: boolean): string {
   const owner = ownerOf(name);
   if (owner !== null) return owner;
@@ -146,7 +157,7 @@ function whyChanged(name: string, configured: Parameters, isPrimarys: boolean): 
   return value === undefined ? "the default; 'guacamole config set' changes it" : "it is set in the spec";
 }
 
-/** What is the same on all servers is said once. */
+/** Merges a change that is the same on all servers into one entry without a member. */
 function merged(changes: readonly PlannedChange[], servers: number): readonly PlannedChange[] {
   const groups = Map.groupBy(changes, ({ subject, before, after }) =>
     JSON.stringify([subject, before, after]),
@@ -158,7 +169,10 @@ function merged(changes: readonly PlannedChange[], servers: number): readonly Pl
   );
 }
 
-/** Names the values that a server's files have, and that are not taken over. */
+/**
+ * Returns a warning that lists the values in a server's files that are not in effect, and are therefore not
+ * adopted.
+ */
 export function pendingWarning(member: string, pending: ExistingServer["pending"] = []): readonly string[] {
   const list = pending
     .filter(({ name }) => ownerOf(name) === null)
@@ -195,7 +209,10 @@ function warningsOf(host: ReadHost, adopted: ParameterLayers): readonly string[]
   ];
 }
 
-/** The server that is taken over gives its own port up. */
+/**
+ * Reports a port on which guacamole's server could not listen. A port that the host's existing server uses is
+ * no obstacle, because that server is stopped first.
+ */
 function portObstacle(host: TakeoverHost): readonly string[] {
   const { member, data, facts } = host;
   if (facts.own?.whyNoPort == null) return [];
@@ -215,7 +232,10 @@ function socketObstacle({ member, facts: { own } }: TakeoverHost): readonly stri
   ];
 }
 
-/** Where clients reach it no more. */
+/**
+ * Warns of the ports, addresses and socket directories at which clients will not reach the server after the
+ * adoption.
+ */
 function clientWarnings({ member, server, facts }: ReadHost): readonly string[] {
   const {
     port = "",
@@ -246,7 +266,10 @@ function clientWarnings({ member, server, facts }: ReadHost): readonly string[] 
       ];
 }
 
-/** /var/run is a link to /run. */
+/**
+ * Normalizes a directory for comparison: /var/run is a link to /run, and a trailing slash makes no
+ * difference.
+ */
 function withoutVar(directory: string): string {
   return directory.replace(/^\/var\/run\//, "/run/").replace(/\/$/, "");
 }

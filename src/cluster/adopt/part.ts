@@ -1,37 +1,44 @@
+/**
+ * The plan of an adoption is a sum of parts, one for each subject. This file defines a part, and how parts
+ * are combined.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberTags } from "../member.ts";
 import type { FormerSlot } from "../replication/replication-slots.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
-/** One thing that is different after the takeover. */
+/** One thing that is different after the adoption. */
 export interface PlannedChange {
-  /** The member's name. Null: all of them, or the cluster. */
+  /** The name of the affected member. Null if the change applies to all members, or to the cluster. */
   readonly member: string | null;
-  /** The name of a parameter, the path of a file, `slot NAME`, `rule` … */
+  /** What changes, such as the name of a parameter, the path of a file, `slot NAME` or `rule`. */
   readonly subject: string;
   readonly before: string;
   readonly after: string;
   readonly why: string;
 }
 
-/** What one subject adds to the plan of a takeover. Texts are sentences for people, without secrets. */
+/**
+ * What one subject adds to the plan of an adoption. The texts are sentences for people, and contain no
+ * secrets.
+ */
 export interface PlanPart {
   readonly changes?: readonly PlannedChange[];
-  /** What an operator should know before saying yes. */
+  /** What an operator should know before confirming the adoption. */
   readonly warnings?: readonly string[];
-  /** What has to be done by hand afterwards. */
+  /** What the operator has to do manually after the adoption. */
   readonly toDo?: readonly string[];
-  /** Why nothing is taken over, each with the way out. */
+  /** The reasons why the adoption is refused, each with its remedy. */
   readonly obstacles?: readonly string[];
-  /** Is committed before the takeover begins. */
+  /** Returns the spec with this part's changes. The result is committed before the adoption starts. */
   readonly spec?: (spec: ClusterSpec) => ClusterSpec;
-  /** So are these. */
+  /** The tags to add to members. They are committed before the adoption starts. */
   readonly tags?: readonly { readonly memberId: MemberId; readonly tags: Partial<MemberTags> }[];
-  /** Members drop these by themselves. */
+  /** The replication slots that nothing uses after the adoption. The members drop them automatically. */
   readonly formerSlots?: readonly FormerSlot[];
 }
 
-/** All parts as one, in their order. */
+/** Combines the parts into one, keeping their order. */
 export function sumOf(parts: readonly PlanPart[]): Required<PlanPart> {
   return {
     changes: parts.flatMap(({ changes = [] }) => changes),

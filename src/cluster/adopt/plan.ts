@@ -1,4 +1,7 @@
-/** The plan of a takeover. `adopt --dry-run` shows it, and `adopt` carries out the same one. */
+/**
+ * Computes the plan of an adoption, as a pure function of the cluster state and the hosts' facts. `guacamole
+ * adopt --dry-run` shows the plan, and `guacamole adopt` computes it again and carries it out.
+ */
 
 import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
@@ -20,7 +23,7 @@ import { planUnlogged } from "./unlogged.ts";
 export type TakeoverPlan = Required<PlanPart>;
 
 const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
-  // One on each line, in the order in which people read them.
+  // The parts are listed in the order in which people read them.
   planServers,
   planFormerWays,
   planParameters,
@@ -37,7 +40,10 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planConsumers,
 ];
 
-/** @param more parts that a higher layer makes. */
+/**
+ * Combines the parts of all subjects into one plan.
+ * @param more additional parts that a higher layer has computed.
+ */
 export function planTakeover(takeover: Takeover, ...more: readonly PlanPart[]): TakeoverPlan {
   return sumOf([...PARTS.map((plan) => plan(takeover)), ...more]);
 }

@@ -1,4 +1,4 @@
-/** The rules and maps in a host's files, in the cluster's form. */
+/** Parses a host's `pg_hba.conf` and `pg_ident.conf` into the rules and maps that the spec stores. */
 
 import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
@@ -14,10 +14,16 @@ export interface FoundRules {
   readonly maps: readonly IdentMap[];
 }
 
-/** The maps of guacamole's own rules. A server that `guacamole release` has let go has both in its files. */
+/**
+ * The names of the two maps that guacamole's own rules use. After `guacamole release`, a server has these
+ * rules and maps in its files.
+ */
 const OWN_MAP = /^guacamole(_members)?$/;
 
-/** The errors begin with file and line. */
+/**
+ * Parses a host's rules and maps, and leaves out the ones that guacamole itself wrote earlier. Each error
+ * starts with the file and the line.
+ */
 export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, readonly string[]> {
   const rules = parsed(hba, parseHba);
   const wasOurs = rules.ok && rules.value.some(isForMembers);
@@ -39,14 +45,16 @@ function parsed<Item>(
   { lines, faults }: RuleFile,
   parse: (text: string) => Result<readonly Item[], readonly LineFault[]>,
 ): Result<readonly Item[], readonly string[]> {
-  // Lines are joined already.
+  // Continuation lines are already joined. A space after a trailing backslash keeps the parser from joining
+  // them again.
   const read = parse(lines.map(({ text }) => (text.endsWith("\\") ? `${text} ` : text)).join("\n"));
   const ours = read.ok
     ? []
     : read.error.map(({ line, message }) => ({ place: lines[line - 1]?.place ?? "", text: message }));
   const all = [...faults, ...ours.filter(({ place }) => !faults.some((each) => each.place === place))];
   if (read.ok && all.length === 0) return read;
-  // An error quotes what it does not understand, which may be a part of a secret that lacks its quotes.
+  // An error message quotes the text that could not be parsed, which may be part of a secret that lacks its
+  // quotes.
   const hasSecret = (at: string) =>
     lines.some(({ place, text }) => place === at && [...SECRET_OPTIONS].some((name) => text.includes(name)));
   return err(
@@ -58,7 +66,7 @@ function parsed<Item>(
   );
 }
 
-/** A rule in one line for people, without its secrets. */
+/** Formats a rule as one line for people, with its secrets masked. */
 export function shownRule(rule: HbaRule): string {
   const options = Object.entries(rule.options ?? {}).map(
     ([name, value]) => [name, SECRET_OPTIONS.has(name) ? MASK : value] as const,
@@ -66,7 +74,7 @@ export function shownRule(rule: HbaRule): string {
   return shownLine(renderRuleLine({ ...rule, options: Object.fromEntries(options) }));
 }
 
-/** Without the blanks that make columns. */
+/** Collapses the spaces that align the columns of a line. Text in double quotes is not changed. */
 export function shownLine(line: string): string {
   return line.replace(/("[^"]*")| +/g, (_, quoted: string | undefined) => quoted ?? " ");
 }

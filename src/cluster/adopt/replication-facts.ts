@@ -1,24 +1,33 @@
-/** How a running server takes part in replication: the values in force, whichever file they are from. */
+/**
+ * How a running server takes part in replication. The values are the ones in effect, whichever file they come
+ * from.
+ */
 export interface ReplicationFacts {
   readonly synchronousStandbyNames: string;
   readonly synchronousCommit: string;
-  /** `recovery_min_apply_delay` */
+  /** The server's `recovery_min_apply_delay`. */
   readonly delayMs: number;
-  /** Null: it receives no WAL now. */
+  /**
+   * The WAL receiver's `application_name`, and the server that it streams from. Null if the server receives
+   * no WAL at present.
+   */
   readonly receiver: { readonly name: string; readonly host: string; readonly port: number } | null;
   readonly port: number;
   readonly senders: readonly Sender[];
-  /** Of its host's network interfaces. */
+  /** The addresses of the host's network interfaces. */
   readonly addresses: readonly string[];
 }
 
 /** A row of `pg_stat_replication`. */
 export interface Sender {
   readonly name: string;
-  /** Null: over the Unix socket. */
+  /** Null if the client is connected over the Unix socket. */
   readonly address: string | null;
-  /** It is a PostgreSQL that replays the WAL: no backup tool, and no consumer of a logical slot. */
+  /**
+   * True if the client is a PostgreSQL that replays the WAL, and not a backup tool or the consumer of a
+   * logical slot.
+   */
   readonly isStandby: boolean;
-  /** `synchronous_standby_names` names it. */
+  /** True if `synchronous_standby_names` matches the client's name. */
   readonly isSynchronous: boolean;
 }

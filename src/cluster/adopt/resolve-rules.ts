@@ -1,22 +1,27 @@
-/** Puts the files that `pg_hba.conf` and `pg_ident.conf` name in their places, as `hba.c` does: other members do not have them. */
+/**
+ * Replaces the include directives and `@file` references in `pg_hba.conf` and `pg_ident.conf` by the contents
+ * of those files, as PostgreSQL's `hba.c` does. The rules will apply on all members, and the other members do
+ * not have these files.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 import { joinLines } from "../hba/hba-lines.ts";
 import { NAMES_MAX } from "../hba/hba-rule.ts";
 import { formatToken, readLine, type Token } from "../hba/hba-token.ts";
 import type { RuleFile, RuleFileLine } from "./access-facts.ts";
 
-/** The files of a host. Errors are sentences. */
+/** Read access to the files of a host. Errors are sentences. */
 export interface RuleSource {
-  /** The path that `name` means in the file `from`. */
+  /** Returns the path that `name` refers to when it appears in the file `from`. */
   pathOf(name: string, from: string): string;
-  /** Null: there is no such file. */
+  /** Returns the text of a file, or null if the file does not exist. */
   read(path: string): Result<string | null, string>;
-  /** The paths of the files in a directory. */
+  /** Returns the paths of the files in a directory. */
   list(path: string): Result<readonly string[], string>;
 }
 
 type Resolved = Pick<RuleFile, "lines" | "faults" | "included">;
 
+/** The result that is collected while the files are read. */
 interface Walk {
   readonly source: RuleSource;
   readonly lines: RuleFileLine[];
@@ -24,10 +29,13 @@ interface Walk {
   readonly included: Set<string>;
 }
 
-/** `CONF_FILE_MAX_DEPTH` */
+/** The limit on nested files, the same as PostgreSQL's `CONF_FILE_MAX_DEPTH`. */
 const DEPTH_MAX = 10;
 
-/** A line that names no file stays as it is written, errors included. */
+/**
+ * Reads a rule file with all the files that it refers to. A line that refers to no file is returned as it is
+ * written, even if it has errors.
+ */
 export function resolveRules(path: string, source: RuleSource): Resolved {
   const walk: Walk = { source, lines: [], faults: [], included: new Set() };
   const failure = addFile(walk, path, 0, false);
@@ -44,7 +52,10 @@ function textOf(walk: Walk, path: string, depth: number, mayLack: boolean): Resu
   return ok(read.value);
 }
 
-/** @returns why the file cannot be read. Null: it can. */
+/**
+ * Adds the lines of a file to the result.
+ * @returns why the file cannot be read, or that an included file has an error. Returns null otherwise.
+ */
 function addFile(walk: Walk, path: string, depth: number, mayLack: boolean): string | null {
   const read = textOf(walk, path, depth, mayLack);
   if (!read.ok) return read.error;
@@ -53,7 +64,8 @@ function addFile(walk: Walk, path: string, depth: number, mayLack: boolean): str
     const failure = addLine(walk, { place, text }, path, depth);
     if (failure === null) continue;
     walk.faults.push({ place, text: failure });
-    // Files that include each other would be read again for each of their lines.
+    // An included file is abandoned at its first error. Otherwise files that include each other would be read
+    // again for each of their lines.
     if (depth > 0) return `${path} has an error`;
   }
   return null;
@@ -94,6 +106,7 @@ function namesFile({ text, isQuoted }: Token): boolean {
   return !isQuoted && text.length > 1 && text.startsWith("@");
 }
 
+/** Replaces each `@file` token by the names in that file. */
 function expanded(
   walk: Walk,
   tokens: readonly Token[],
@@ -123,7 +136,10 @@ function namesIn(walk: Walk, path: string, depth: number): Result<readonly Token
   return expanded(walk, tokens, path, depth);
 }
 
-/** A rule has only so many names. Several rules in a row, with some of the names each, mean the same. */
+/**
+ * Splits a rule that has more than `NAMES_MAX` databases or users. Consecutive rules with some of the names
+ * each mean the same as the long rule.
+ */
 function inPortions(fields: readonly (readonly Token[])[]): readonly (readonly (readonly Token[])[])[] {
   const at = fields.findIndex((field, index) => (index === 1 || index === 2) && field.length > NAMES_MAX);
   const long = fields[at];

@@ -1,4 +1,4 @@
-/** What members need of the server's roles and databases. */
+/** The part of an adoption's plan that covers the roles and databases that members need on the server. */
 
 import { shortened } from "../../base/shortened.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
@@ -9,14 +9,18 @@ import { LINK_ROLE } from "../site/link.ts";
 import type { Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** Somebody else's role with one of guacamole's names would lose its password, or be dropped. */
+/**
+ * Plans guacamole's roles and their `pg_hba.conf` rules. An existing role that has one of guacamole's names
+ * but is not guacamole's is an obstacle, because it would lose its password or be dropped.
+ */
 export function planRoles({ primary, state }: Takeover): PlanPart {
   const { roles = [], connectionLimit = -1 } = primary.facts.access ?? {};
   const taken = roles.filter(({ name, isAsOurs }) =>
     name === REPLICATION_ROLE || name === LINK_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
   );
   const isNew = !roles.some(({ name }) => name === REPLICATION_ROLE);
-  // A server that was released while it was linked still has it. A cluster without data has no link.
+  // A server that was released while it was linked to another site still has the link's role. The new cluster
+  // has no data yet, and so has no link.
   const hasOldLink = roles.some(({ name, isAsOurs }) => name === LINK_ROLE && isAsOurs);
   const made = {
     member: null,
@@ -76,7 +80,10 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
   };
 }
 
-/** A spec may have been applied before the takeover. */
+/**
+ * Warns of the roles and databases that the spec already declares, because a spec may have been applied
+ * before the adoption.
+ */
 function ofDeclared({ roles = {}, databases = {} }: Partial<DeclaredSpec> = {}): readonly string[] {
   const names = [
     ...Object.keys(roles).map((name) => `role ${name}`),

@@ -1,4 +1,7 @@
-/** The servers' `pg_hba.conf` and `pg_ident.conf` become the cluster's rules for connections. */
+/**
+ * The part of an adoption's plan that turns the servers' `pg_hba.conf` and `pg_ident.conf` into the cluster's
+ * access rules.
+ */
 import { isSameJson } from "../../base/json-hash.ts";
 import { isVouchedFor } from "../hba/access-trust.ts";
 import { mayBeUser } from "../hba/hba-match.ts";
@@ -16,7 +19,10 @@ interface ReadHost extends FoundRules {
   readonly access: AccessFacts;
 }
 
-/** The primary's rules apply on every member, and a standby keeps those that only it has. */
+/**
+ * Plans the access rules. The primary's rules apply on every member, and a rule that only a standby has keeps
+ * applying only on that standby.
+ */
 export function planRules(takeover: Takeover): PlanPart {
   const { state, primary } = takeover;
   const hosts: ReadHost[] = [];
@@ -58,7 +64,10 @@ const shownEntry = (entry: IdentMap) => shownLine(renderIdentLine(entry));
 
 function merged(primary: ReadHost, standbys: readonly ReadHost[]) {
   const changes: PlannedChange[] = [];
-  /** A standby's own rules, by the primary's rule before which they stand. */
+  /**
+   * Element i holds the standbys' additional rules that go before the primary's rule i. The last element
+   * holds the ones that go at the end.
+   */
   const own = Array.from({ length: primary.hba.length + 1 }, (): HbaRule[] => []);
   const maps = [...primary.maps];
   for (const [at, standby] of standbys.entries()) {
@@ -79,7 +88,8 @@ function merged(primary: ReadHost, standbys: readonly ReadHost[]) {
     const why = "the primary's rules apply on every member";
     for (const rule of lacking)
       changes.push({ member, subject: "rule", before: "not there", after: shownRule(rule), why });
-    // Entries apply on every member, so a map that another server knows must not grow.
+    // Map entries apply on every member. So a standby's entry is adopted only if every other server that uses
+    // the same map already has the entry.
     const others = [primary, ...standbys.filter((_, index) => index !== at)];
     const isPrivate = (entry: IdentMap) =>
       others.every((other) => !usesMap(other, entry) || hasEntry(other.maps, entry));
@@ -106,8 +116,10 @@ function usesMap({ hba }: Pick<FoundRules, "hba">, { map }: IdentMap): boolean {
 }
 
 /**
- * The first rule that matches decides. So a standby's rules keep their order, and each of its own stands as early as it can: before those
- * that it gets from the primary.
+ * Returns the rules that only the standby has, each with the index of the primary's rule that it goes before,
+ * and the primary's rules that the standby lacks. The first matching rule decides a login, so the standby's
+ * rules keep their order, and each additional rule goes as early as possible: before the rules that the
+ * standby gets from the primary.
  */
 function compared(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
   const keys = primary.map(keyOf);
@@ -125,7 +137,10 @@ function compared(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
   return { extra, lacking: primary.filter((_, at) => !shared.has(at)) };
 }
 
-/** What an operator or an earlier attempt has put into the cluster. No server has had it in force. */
+/**
+ * Lists the rules and map entries of the spec that the server's rules replace. An operator or an earlier
+ * attempt at adoption has put them there, and they were never in effect on any server.
+ */
 function replaced(present: AccessSpec | undefined, { hba, identMaps = [] }: AccessSpec): PlannedChange[] {
   const kept = new Set(hba.map(keyOf));
   const change = {
@@ -153,7 +168,10 @@ function includedFiles({ name, access: { hba, ident } }: ReadHost): PlannedChang
   }));
 }
 
-/** guacamole's own rules come first, and decide every login of `postgres` on the Unix socket. */
+/**
+ * Lists how the login of `postgres` on the Unix socket changes. guacamole's own rules come first, and decide
+ * every such login.
+ */
 function localSuperuser({ name, hba, access }: ReadHost): PlannedChange[] {
   const rules = hba.filter((rule) => rule.type === "local" && mayBeUser(rule, "postgres", null));
   const isForAny = ({ users }: HbaRule) => users.includes("all") || users.includes("postgres");
@@ -176,6 +194,7 @@ function localSuperuser({ name, hba, access }: ReadHost): PlannedChange[] {
   ];
 }
 
+/** Lists the `hostssl` and `hostnossl` rules that match other clients once the server offers TLS. */
 function switchedByTls({ name, hba, access }: ReadHost): PlannedChange[] {
   if (access.hasTls) return [];
   return hba
@@ -207,6 +226,7 @@ function ofScopes(hba: readonly HbaRule[]): string[] {
       ];
 }
 
+/** Returns the reasons why the spec cannot hold these rules. */
 function whyNotStored({ members }: ClusterState, { hba, identMaps = [] }: AccessSpec): string[] {
   const named = new Set(hba.flatMap((rule) => rule.members ?? []));
   const strangers = [...named].filter((name) => !members.some((member) => member.name === name));

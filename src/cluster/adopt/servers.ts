@@ -1,9 +1,12 @@
-/** Whether the servers that are there can become the cluster's primary and its standbys. */
+/**
+ * The part of an adoption's plan that checks whether the existing servers can become the cluster's primary
+ * and its standbys.
+ */
 import type { ExistingServer } from "./existing-server.ts";
 import { addressOf, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** Also names the standbys that no member runs. */
+/** Checks the servers on all hosts, and lists the standbys that are not on a member's host. */
 export function planServers(takeover: Takeover): PlanPart {
   const { server, others } = takeover;
   const standbys = standbyHosts(takeover);
@@ -35,7 +38,7 @@ export function planServers(takeover: Takeover): PlanPart {
   };
 }
 
-/** What becomes of the other members, a sentence each. */
+/** Returns a sentence for each other member that will be cloned, or whose standby will be adopted. */
 export function fateOfOthers(takeover: Takeover): readonly string[] {
   const standbys = standbyHosts(takeover);
   return takeover.others.flatMap((host) => {
@@ -61,7 +64,10 @@ function stillManaged(where: string, manager: string): string {
   return `${manager} still manages the PostgreSQL on ${where === "" ? "this host" : where}, and would work against guacamole: ${how}stop and disable its service.`;
 }
 
-/** Why this server cannot become a primary with standbys. The supervisor asks it once more, before it stops the server. */
+/**
+ * Returns the reasons why this server cannot become the cluster's primary. The supervisor checks them again
+ * before it stops the server.
+ */
 export function obstaclesOf({
   isStandby,
   hasSuperuser,

@@ -1,4 +1,7 @@
-/** Which parameters of the servers go into the spec: the primary's for the cluster, and a standby's own for its member. */
+/**
+ * Decides which parameters of the existing servers go into the spec. The primary's values apply to the whole
+ * cluster, and a standby's differing values apply to its member only.
+ */
 
 import type { Member } from "../member.ts";
 import {
@@ -12,13 +15,22 @@ import { type ParameterLayers, type Parameters, parseParameterName } from "../pa
 import { isSameValue } from "../parameters/shown-value.ts";
 import type { ExistingParameter, ExistingServer, ExistingSetting } from "./existing-server.ts";
 
-/** They say where the old files are, and mean nothing to a server that has files of its own. */
+/**
+ * These parameters name the locations of the former service's files, and mean nothing to a server that
+ * guacamole starts.
+ */
 export const OF_THE_OLD_FILES: ReadonlySet<string> = new Set(["external_pid_file", "stats_temp_directory"]);
 
-/** It removes WAL from the archive, and only on a standby: no other server may get it. */
+/**
+ * This command removes WAL from the archive, and runs only on a standby. It stays with the member that has
+ * it, because no other server may run it.
+ */
 const OF_ONE_HOST = "archive_cleanup_command";
 
-/** A standby's own value would break the cluster once that standby is the primary. */
+/**
+ * These parameters get the same value on all members, because a standby's differing value would break the
+ * cluster once that standby is the primary.
+ */
 const OF_ALL: ReadonlySet<string> = new Set([
   "archive_mode",
   "default_transaction_read_only",
@@ -27,28 +39,31 @@ const OF_ALL: ReadonlySet<string> = new Set([
   "wal_level",
 ]);
 
-/** A server, with the member on its host. */
+/** The settings and slots of an existing server, with the member on its host. */
 export interface ReadServer {
   readonly member: Member;
   readonly server: Pick<ExistingServer, "settings" | "parameters" | "slots">;
 }
 
-/** Those that go on under guacamole. */
+/**
+ * Returns the settings that stay in effect under guacamole: all except the ones that guacamole manages, and
+ * the locations of the former service's files.
+ */
 export function keptSettings(settings: readonly ExistingSetting[]): readonly ExistingSetting[] {
   return settings.filter(({ name }) => ownerOf(name) === null && !OF_THE_OLD_FILES.has(name));
 }
 
-/** Those of the primary that every member gets. */
+/** Returns those of the primary's settings that every member gets. */
 export function sharedSettings(settings: readonly ExistingSetting[]): readonly ExistingSetting[] {
   return keptSettings(settings).filter(({ name }) => name !== OF_ONE_HOST);
 }
 
-/** Whether the spec can hold it. */
+/** Checks whether the setting's name and value are valid in the spec. */
 export function fitsSpec({ name, value }: ExistingSetting): boolean {
   return parseParameterName(name) !== null && validateText(value) === null;
 }
 
-/** The value as a file may say it. */
+/** Formats a parameter's value as it can be written in a configuration file. */
 export function textOf(parameter: ExistingParameter): string {
   const { name, type, setting, unit } = parameter;
   if (/_(?:permissions|file_mode)$/.test(name) && type === "integer")
@@ -56,7 +71,7 @@ export function textOf(parameter: ExistingParameter): string {
   return type === "real" && Number(setting) > 0 ? `${setting}${unit ?? ""}` : showValue(parameter);
 }
 
-/** Whether the server runs with this value. */
+/** Checks whether the server runs with this value, even if it is spelled differently. */
 export function runsWith(server: ReadServer["server"], name: string, value: string): boolean {
   if (server.settings.some((each) => each.name === name && each.value === value)) return true;
   const parameter = server.parameters?.find((each) => each.name === name);
@@ -65,13 +80,16 @@ export function runsWith(server: ReadServer["server"], name: string, value: stri
   return normalized.ok && isSameValue(normalized.value, parameter);
 }
 
-/** The layers of the spec that give each server the values that it has, as far as a cluster can. */
+/**
+ * Returns the layers of the spec that let each server keep its values, except where all members need the same
+ * value.
+ */
 export function adoptedLayers(primary: ReadServer, standbys: readonly ReadServer[]): ParameterLayers {
   const cluster = clusterLayer(primary, standbys);
   const isOwn = ({ server }: ReadServer, { name, value }: ExistingSetting) => {
     if (name === OF_ONE_HOST) return value !== "";
     if (server === primary.server || OF_ALL.has(name) || isStandbyLimit(name)) return false;
-    // Without a command it would archive nothing as the primary.
+    // With an empty `archive_command`, this standby would archive nothing after a promotion.
     if (name === "archive_command" && value === "") return false;
     return !runsWith(primary.server, name, value);
   };
@@ -84,13 +102,13 @@ export function adoptedLayers(primary: ReadServer, standbys: readonly ReadServer
 
 function clusterLayer({ server }: ReadServer, standbys: readonly ReadServer[]): Parameters {
   const said = layerOf(sharedSettings(server.settings));
-  // Only standbys need it, so the primary often has none.
+  // Only standbys need `restore_command`, so the primary often has none, and a standby's is used.
   const [restoreCommand] = [server, ...standbys.map((each) => each.server)]
     .flatMap(({ settings }) => settings)
     .filter((each) => each.name === USED_BY_GUACAMOLE && each.value !== "" && fitsSpec(each));
   const senders = Number(said["max_wal_senders"] ?? WAL_SENDERS_MIN);
   return {
-    // guacamole's own limit would let PostgreSQL give up slots that had none.
+    // With guacamole's default limit, PostgreSQL could invalidate slots that had no limit before.
     ...(server.slots.length > 0 ? { max_slot_wal_keep_size: "-1" } : {}),
     ...said,
     ...(restoreCommand === undefined ? {} : { [USED_BY_GUACAMOLE]: restoreCommand.value }),

@@ -1,11 +1,14 @@
-/** What a running server says of its replication slots, its stream of WAL and its subscriptions. */
+/** What is read from a running server about its replication slots, its WAL receiver and its subscriptions. */
 
 export interface SlotFacts {
   readonly all: readonly FoundSlot[];
-  /** Null: it is a primary, or receives nothing now. */
+  /**
+   * The WAL receiver, with the slot through which it streams. Null if the server is a primary, or is not
+   * streaming at present.
+   */
   readonly receiver: { readonly slot: string | null } | null;
   readonly subscriptions: readonly FoundSubscription[];
-  /** As `SHOW` has them. Absent: this version does not have the parameter. */
+  /** The values from `pg_settings`. A parameter is absent if this version of PostgreSQL does not have it. */
   readonly settings: Readonly<Partial<Record<(typeof SLOT_SETTINGS)[number], string>>>;
 }
 
@@ -20,22 +23,30 @@ export const SLOT_SETTINGS = [
 
 export interface FoundSlot {
   readonly name: string;
-  /** Null: it is a physical slot. */
+  /** Null for a physical slot. */
   readonly database: string | null;
   readonly plugin: string | null;
-  /** It has `failover = true`. */
+  /** True if the slot has `failover = true`. */
   readonly isFailover: boolean;
-  /** PostgreSQL has copied it from the primary. */
+  /** True if PostgreSQL has synchronized the slot from the primary. */
   readonly isSynced: boolean;
+  /** True if PostgreSQL has invalidated the slot. */
   readonly isLost: boolean;
+  /** How much WAL the slot retains. */
   readonly keptBytes: number;
-  /** Who streams through it; a null address is the Unix socket. Null: nobody does. */
+  /**
+   * The client that streams through the slot, or null if there is none. Its `address` is null if it is
+   * connected over the Unix socket.
+   */
   readonly user: { readonly name: string; readonly address: string | null } | null;
 }
 
 export interface FoundSubscription {
   readonly database: string;
   readonly name: string;
-  /** It confirms changes that no standby has. */
+  /**
+   * True if the subscription's `synchronous_commit` lets it confirm changes to the publisher that no standby
+   * has yet.
+   */
   readonly isUnsafe: boolean;
 }

@@ -1,4 +1,7 @@
-/** What becomes of the physical replication slots. Nothing is dropped or declared on a guess: where the user is not certain, the plan asks. */
+/**
+ * The part of an adoption's plan that covers the physical replication slots. No slot is dropped or declared
+ * on a guess: if it is not certain who uses a slot, the plan leaves the decision to the operator.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import { isMemberSlot } from "../replication/logical-slots.ts";
 import { declaredSlots, SLOTS_MAX } from "../replication/replication-slots.ts";
@@ -8,10 +11,13 @@ import type { Takeover, TakeoverHost } from "./host.ts";
 import { type PlanPart, sumOf } from "./part.ts";
 import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
 
-/** Members of earlier releases would drop a slot at once. */
+/**
+ * The feature level from which an adoption can have the members drop former slots. Members of earlier
+ * releases would drop such a slot immediately, before its standby streams from the cluster.
+ */
 export const FORMER_SLOTS_LEVEL = 6;
 
-/** Slots of the same name share their fate, on whichever hosts they are. */
+/** Plans the physical slots. Slots with the same name are treated alike, on whichever hosts they are. */
 export function planSlots(takeover: Takeover): PlanPart {
   const declared = new Set(declaredSlots(takeover.state.spec));
   const parts: PlanPart[] = [];
@@ -28,15 +34,20 @@ export function planSlots(takeover: Takeover): PlanPart {
   return sumOf(parts);
 }
 
-/** The members whose servers are configured to stream through a slot of this name. */
+/** Returns the hosts whose servers are configured to stream through a slot of this name. */
 export function ownersOf(takeover: Takeover, name: string): readonly TakeoverHost[] {
   return hostsWithData(takeover).filter((host) => {
-    // A primary may have the setting from its time as a standby, and somebody else the slot by now.
+    // The primary's `primary_slot_name` is ignored. It may be left from the server's time as a standby, and
+    // another client may use the slot by now.
     const own = host === takeover.primary ? null : host.facts.slots?.settings.primary_slot_name;
     return own === name || host.facts.patroni?.memberSlot === name;
   });
 }
 
+/**
+ * Plans the slots through which the members' existing servers stream. They are dropped automatically if no
+ * other client uses them and the feature level allows it.
+ */
 function ofMembers(
   { state }: Takeover,
   name: string,
@@ -62,7 +73,10 @@ function ofMembers(
   };
 }
 
-/** Each connection through a slot of this name comes from the host of another owner that streams through one. */
+/**
+ * Checks whether only the owners use the slots of this name. Each active connection must match a different
+ * owner whose WAL receiver streams through a slot of this name.
+ */
 function isUsedOnlyBy(owners: readonly TakeoverHost[], places: readonly PlacedSlot[]): boolean {
   const left = new Set(owners.map(({ facts }) => facts));
   return places.every(({ name, user }) => {
@@ -77,7 +91,10 @@ function isUsedOnlyBy(owners: readonly TakeoverHost[], places: readonly PlacedSl
   });
 }
 
-/** Members drop the idle slots with their prefix. */
+/**
+ * Reports a slot whose name has the prefix of guacamole's member slots as an obstacle, because members drop
+ * idle slots with that prefix.
+ */
 function withOurName(name: string, places: readonly PlacedSlot[]): PlanPart {
   return {
     obstacles: [
@@ -86,10 +103,14 @@ function withOurName(name: string, places: readonly PlacedSlot[]): PlanPart {
   };
 }
 
-/** Standbys move a declared slot on to where the primary's is. So it must have its user there, and none of its own on a standby. */
+/**
+ * Checks whether a slot should be declared in the spec. Standbys advance their copy of a declared slot to the
+ * position of the primary's. So the slot must be valid on the primary, and no client may use it on a standby.
+ */
 function isToDeclare(takeover: Takeover, name: string, [first, ...others]: readonly PlacedSlot[]): boolean {
   if (first?.isOnPrimary !== true || first.isLost || others.some(({ user }) => user !== null)) return false;
-  // It may be a standby's that was not read, on the way to being taken over.
+  // If a standby's server could not be read, the slot may belong to that standby, which is about to be
+  // adopted.
   const isUnknown = hostsWithData(takeover).some(
     ({ data, facts }) => data?.serves === "standby" && facts.slots === null,
   );
@@ -122,6 +143,7 @@ function declaring(name: string, places: readonly PlacedSlot[]): PlanPart {
   };
 }
 
+/** Leaves a slot as it is, and tells the operator what can be done with it. */
 function asking(name: string, places: readonly PlacedSlot[]): PlanPart {
   const used = places.filter(({ user }) => user !== null);
   const idle = places.filter(({ user }) => user === null);

@@ -1,16 +1,22 @@
-/** What can be known beforehand of whether a standby will follow the cluster's primary. Its supervisor decides when its turn comes. */
+/**
+ * The part of an adoption's plan that predicts whether each existing standby can follow the cluster's
+ * primary. The final decision is made later by the standby's supervisor, when it adopts the standby.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import { type HistoryFacts, TO_HAVE_IT_CLONED, whyNoStandby } from "./existing-data.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** More than a standby that keeps up lacks for a moment. */
+/** The lag above which the plan warns. A standby that keeps up is less far behind, even for a moment. */
 const BEHIND_BYTES_TOLD = 64 * 2 ** 20;
 
-/** A standby that would be kept as it is stands in the way: the operator counts on it. */
+/**
+ * Checks the standbys' histories. A standby that could not be adopted is an obstacle, because the operator
+ * relies on it.
+ */
 export function planStandbys(takeover: Takeover): PlanPart {
   const primary = takeover.primary.facts.history;
-  // A second primary is an obstacle already.
+  // `planServers` already reports a second primary as an obstacle.
   const hosts = standbyHosts(takeover).filter(({ data }) => data?.serves !== "primary");
   const judged = hosts.map((host) => ({ host, why: whyKept(host.facts.history, primary) }));
   return {
@@ -23,12 +29,14 @@ export function planStandbys(takeover: Takeover): PlanPart {
   };
 }
 
+/** Returns why a standby's data cannot follow the primary, or null if no reason is known. */
 function whyKept(own: HistoryFacts | null, primary: HistoryFacts | null): string | null {
   if (own === null) return "its control file or its WAL cannot be read";
   if (primary === null) return null;
   const { newestLsn } = own;
   const { systemIdentifier, checkpoint, ancestors, newestTimeline } = primary.data;
-  // The history is read for the last checkpoint, which is of the timeline before for a moment after a promotion.
+  // The primary's timeline history is read for its last checkpoint. For a moment after a promotion that
+  // checkpoint is still on the previous timeline, and the standby cannot be judged.
   if (checkpoint.timeline !== newestTimeline && own.data.newestTimeline >= checkpoint.timeline) return null;
   const why = whyNoStandby(
     { ...own.data, continuesAfter: (lsn) => newestLsn > lsn },

@@ -1,19 +1,26 @@
-/** Which host's server is behind a row of `pg_stat_replication`. */
+/** Finds out which host's standby a row of `pg_stat_replication` belongs to. */
 import type { TakeoverHost } from "./host.ts";
 import type { Sender } from "./replication-facts.ts";
 
-/** Whether the standby on `host` is the one that `upstream` sends to. Names alone prove nothing: all standbys may have the same. */
+/**
+ * Checks whether `sender`, a row of `pg_stat_replication` on `upstream`, is the connection of the standby on
+ * `host`. The `application_name` is not enough, because all standbys may have the same one.
+ */
 export function isStreamOf(host: TakeoverHost, upstream: TakeoverHost, sender: Sender): boolean {
   const [own, theirs] = [host.facts.replication, upstream.facts.replication];
   if (own?.receiver == null || theirs === null || host === upstream) return false;
-  // PostgreSQL cuts long names, and a receiver's connection string does not show where one with blanks ends.
+  // Only the first word of the name is compared, up to 63 characters. PostgreSQL truncates long names, and
+  // the WAL receiver's connection string does not show where a name with spaces ends.
   if (sender.name.split(" ")[0] !== own.receiver.name.split(" ")[0]?.slice(0, 63)) return false;
   const isSameMachine = own.addresses.join() === theirs.addresses.join();
   if (isSameMachine) return own.receiver.port === theirs.port;
   return sender.address !== null && !isLoopback(sender.address) && own.addresses.includes(sender.address);
 }
 
-/** The host whose server feeds the standby on `host`. Null: none of them does now. */
+/**
+ * Returns the host from whose server the standby on `host` streams. Returns null if it streams from none of
+ * `hosts` at present.
+ */
 export function feederOf(host: TakeoverHost, hosts: readonly TakeoverHost[]): TakeoverHost | null {
   const feeds = (upstream: TakeoverHost) =>
     upstream.facts.replication?.senders.some((each) => each.isStandby && isStreamOf(host, upstream, each));

@@ -1,25 +1,36 @@
-/** What a host says of PostgreSQL's certificates, for the plan of a takeover. Certificates are named by their SHA-256. */
+/**
+ * What a host reports about PostgreSQL's certificates, for the plan of an adoption. Certificates are
+ * identified by their SHA-256 fingerprint.
+ */
 import type { OwnTlsInUse } from "../identity/own-tls.ts";
 
 export interface TlsFacts {
-  /** Null: no server was read there, or it has no TLS. */
+  /** The TLS files of the existing server. Null if no running server was read, or if it has TLS off. */
   readonly former: FormerTls | null;
-  /** What the host's `guacamole.toml` names, as far as the files are usable. */
+  /**
+   * The operator's own certificates that the host's `guacamole.toml` names, as far as their files are usable.
+   */
   readonly offered: OwnTlsInUse;
-  /** The values of `ssl_cert_file` and its like under guacamole. */
+  /**
+   * The paths that `ssl_cert_file`, `ssl_key_file`, `ssl_ca_file` and `ssl_crl_file` will have under
+   * guacamole.
+   */
   readonly places: Readonly<Record<"certificate" | "key" | "authorities" | "revocations", string>>;
   readonly dataDirectory: string;
 }
 
-/** Paths are absolute; null: it has none. */
+/**
+ * The TLS files of an existing server. The paths are absolute, and null if the server does not set the
+ * parameter.
+ */
 export interface FormerTls {
   readonly certificateFile: string;
   readonly keyFile: string;
   readonly caFile: string | null;
   readonly crlFile: string | null;
   readonly crlDirectory: string | null;
-  /** Of its certificate. Null: the file cannot be read. */
+  /** The issuer of the server's certificate. Null if the file cannot be read. */
   readonly issuer: string | null;
-  /** Those in `caFile`. Null: it cannot be read. */
+  /** The fingerprints of the CAs in `caFile`. Null if that file cannot be read. */
   readonly authorities: readonly string[] | null;
 }

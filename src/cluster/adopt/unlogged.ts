@@ -1,15 +1,23 @@
+/** The part of an adoption's plan that covers unlogged tables and sequences. */
 import { UNLOGGED_NAMED_MAX, type UnloggedTables } from "../failover/price-facts.ts";
 import type { Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** The facts for the takeover's price. Null: not known. */
+/**
+ * Returns the unlogged tables with contents, for the impact of the adoption. Returns null if they are not
+ * known.
+ */
 export function unloggedOf({ unlogged }: Takeover["server"]): UnloggedTables | null {
   if (unlogged === undefined) return null;
   const filled = unlogged.filter(({ isFilled }) => isFilled).map(({ name }) => name);
   return { count: filled.length, first: filled.slice(0, UNLOGGED_NAMED_MAX), unreadDatabases: 0 };
 }
 
-/** The first primary starts as a standby, and PostgreSQL empties unlogged tables then. An ordinary restart has always kept them. */
+/**
+ * Reports that unlogged tables are emptied, which is an obstacle unless the operator has accepted the loss.
+ * The cluster's first primary starts as a standby, and PostgreSQL then empties unlogged tables. The operator
+ * may not expect that, because an ordinary restart preserves them.
+ */
 export function planUnlogged({ server: { unlogged = [] }, choices }: Takeover): PlanPart {
   if (unlogged.length === 0) return {};
   const filled = unlogged.filter(({ isFilled }) => isFilled);

@@ -1,10 +1,17 @@
-/** The beginning and the end of a removal of backups. Between the two, no restore takes one of them (`isBackupOf`). */
+/**
+ * Applies the commands that start and finish a removal of expired backups. While a removal runs, no restore
+ * uses one of its backups (`isBackupOf`).
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { ClusterEvent, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { readingOperation } from "./expiry.ts";
 
-/** Notes when a command has made the retention let more go, whichever kind it is of. */
+/**
+ * Records the time at which a command of any kind has set or shortened the retention, from feature level 7
+ * on. That time starts a grace period for the existing backups. Removing the schedule of restore tests is a
+ * shortening too, because the schedule retains the last backup that passed.
+ */
 export function withShorteningNoted(before: ClusterState, after: ClusterState, atMs: number): ClusterState {
   const [old, next] = [before.spec.backups?.retention, after.spec.backups?.retention];
   if (after.featureLevel < 7 || next === undefined) return after;
@@ -17,12 +24,18 @@ export function withShorteningNoted(before: ClusterState, after: ClusterState, a
   return isShorter ? { ...after, retentionShortenedAtMs: atMs } : after;
 }
 
-/** From now on the backups from before a shorter retention go like any others. */
+/**
+ * Ends the grace period after a shortened retention, so that the backups from before the change can expire
+ * like any others.
+ */
 export function endRetentionGrace({ retentionShortenedAtMs, ...state }: ClusterState): Applied {
   return accept(state);
 }
 
-/** Refused if what the decision rests on has changed. */
+/**
+ * Starts a removal. The command is refused if the spec or the epoch has changed since the leader's decision,
+ * or if another removal or an operation that reads backups is running.
+ */
 export function beginExpiry(
   state: ClusterState,
   _command: Command,
@@ -35,7 +48,10 @@ export function beginExpiry(
   return accept({ ...state, expiry: { id, backups, ...(walBefore === null ? {} : { walBefore }) } });
 }
 
-/** No request is behind a removal, so it makes its own entry in the audit trail. */
+/**
+ * Finishes a removal. No API request stands behind a removal, so this function creates the entry in the audit
+ * trail itself.
+ */
 export function endExpiry(
   state: ClusterState,
   command: Command,

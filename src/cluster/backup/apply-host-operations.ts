@@ -1,4 +1,8 @@
-/** Backups and restores change nothing in the cluster state. They are recorded as operations, and so also in the audit trail. */
+/**
+ * Applies the commands that start and cancel work on one host, such as a backup or a restore. The work itself
+ * changes nothing in the cluster state. It is recorded as an operation, and so also appears in the audit
+ * trail.
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
@@ -9,7 +13,7 @@ import { type ClusterState, memberById, memberName } from "../state.ts";
 import type { Cause } from "./job-records.ts";
 import { withJobRecord } from "./record-jobs.ts";
 
-/** Adds the operation, before the member's host is asked to do anything. */
+/** Adds the operation to the cluster state, before the member's host is asked to do anything. */
 export function beginHostOperation(
   state: ClusterState,
   command: Command,
@@ -30,7 +34,10 @@ export function beginHostOperation(
   return accept(begun.value, event(command, "host-operation.begun", { ...fields, operation: operationId }));
 }
 
-/** The operation runs on until its member has seen the work end. A second cancellation changes nothing. */
+/**
+ * Records that an operation is to be cancelled. The operation keeps running until its member has seen the
+ * work stop. A second cancellation changes nothing.
+ */
 export function cancelHostOperation(
   state: ClusterState,
   command: Command,
@@ -63,7 +70,11 @@ const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
   tablespace: ["after a new tablespace"],
 };
 
-/** The same for a run of the schedule. It is refused unless it follows the last one, so each is begun once under any leader. */
+/**
+ * Starts the operation for a scheduled run of a backup or a restore test, as `beginHostOperation` does for a
+ * request. The command is refused unless its run has the next number, so each run is started once, whichever
+ * members lead.
+ */
 export function beginJob(
   state: ClusterState,
   command: Command,

@@ -1,4 +1,7 @@
-/** pgBackRest's stanza, which guacamole creates and upgrades (`roadmap/0022-backups.md`). */
+/**
+ * Records what the cluster knows of pgBackRest's stanzas, which guacamole creates and upgrades
+ * (`roadmap/0022-backups.md`).
+ */
 import { hashJson } from "../../base/json-hash.ts";
 import { type Applied, accept, type ChangeOf } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -7,7 +10,10 @@ import { withJobRecord } from "./record-jobs.ts";
 
 const NOTED_MAX = 8;
 
-/** The latest stanzas stay known, so a way back to an earlier one does not begin it again. */
+/**
+ * Records the repositories in which a stanza was seen. The most recent stanzas stay recorded, so that an
+ * earlier stanza to which the cluster returns is not created again if it seems to be missing.
+ */
 export function noteStanza(state: ClusterState, _: Command, { stanza }: ChangeOf<"note-stanza">): Applied {
   const record = state.jobs?.backup ?? {};
   const others = (record.stanzas ?? []).filter(({ name }) => name !== stanza.name);
@@ -18,14 +24,18 @@ export function noteStanza(state: ClusterState, _: Command, { stanza }: ChangeOf
 
 const commandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster?.["archive_command"];
 
-/** At the step to feature level 7. Earlier releases note no stanza, and its disk may be away just now. */
+/**
+ * Records a hash of the current `archive_command` when the cluster reaches feature level 7. Earlier releases
+ * record no stanzas, and the stanza's disk may be unmounted at that moment, so a stanza that seems to be
+ * missing may well exist.
+ */
 export function withInheritedArchive(state: ClusterState): ClusterState {
   const command = commandOf(state);
   if (!command) return state;
   return withJobRecord(state, "backup", { ...state.jobs?.backup, inheritedArchive: hashJson(command) });
 }
 
-/** Whether WAL still goes where it went under an earlier release. */
+/** Checks whether `archive_command` is still the one that the cluster had when it reached feature level 7. */
 export function hasInheritedArchive(state: ClusterState): boolean {
   return state.jobs?.backup?.inheritedArchive === hashJson(commandOf(state) ?? "");
 }

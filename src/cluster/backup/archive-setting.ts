@@ -1,4 +1,7 @@
-/** Archiving as one setting. It is not stored: it stands for `archive_command` and `restore_command`, and is recognized in them. */
+/**
+ * Treats WAL archiving as one setting: a directory or a pgBackRest stanza. The setting is not stored. It is
+ * expanded into `archive_command` and `restore_command`, and is recognized again in these two parameters.
+ */
 
 import type { Parameters } from "../parameters/parameters.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
@@ -11,18 +14,26 @@ export type ArchiveCommands = {
   readonly restore_command: string;
 };
 
-/** How the hosts call pgBackRest. */
+/** The program and the configuration file with which the hosts run pgBackRest. */
 export type PgBackRestCall = Pick<PgBackRest, "program" | "configFile">;
 
 export const PLAIN_PGBACKREST: PgBackRestCall = { program: "pgbackrest", configFile: null };
 
-/** What a major upgrade adds to the directory. The setting stays the same, so spec files do. */
+/**
+ * Matches the subdirectory that a major upgrade appends to the archive directory. The subdirectory is not
+ * part of the setting, so users' spec files stay the same across an upgrade.
+ */
 const OF_MAJOR = /\/major-\d+(?:\.\d+)?$/;
+/** A pattern for one shell word, as `quoted` writes it. */
 const WORD = String.raw`(?:[\w./=-]+|(?:'[^']*'|\\')+)`;
 const OWN = new RegExp(`^guacamole wal (?:archive %p (${WORD})|fetch (${WORD}) %f %p)$`);
 const CALL = new RegExp(`^(${WORD})(?: --config=(${WORD}))? --stanza=([\\w.-]+) `);
 
-/** The supervisor has its own executable first in `PATH`, wherever that is on its host. */
+/**
+ * Returns the commands that archive WAL into a directory and fetch it from there. They name `guacamole`
+ * without a path, because the supervisor puts its own executable first in `PATH`, wherever that executable is
+ * on its host.
+ */
 export function directoryCommands(directory: string): ArchiveCommands {
   return {
     archive_command: `guacamole wal archive %p ${quoted(directory)}`,
@@ -30,13 +41,20 @@ export function directoryCommands(directory: string): ArchiveCommands {
   };
 }
 
-/** Both run in a data directory, whichever host or copy that is, so pgBackRest's own file need not name one. */
+/**
+ * Returns the commands that archive WAL into a pgBackRest stanza and fetch it from there. Both commands run
+ * in a data directory, on any host or in any copy, and pass that directory to pgBackRest. So pgBackRest's
+ * configuration file need not name one.
+ */
 export function stanzaCommands(stanza: string, { program, configFile }: PgBackRestCall): ArchiveCommands {
   const call = `${quoted(program)}${configFile === null ? "" : ` --config=${quoted(configFile)}`} --stanza=${stanza} --pg1-path="$PWD"`;
   return { archive_command: `${call} archive-push "%p"`, restore_command: `${call} archive-get "%f" "%p"` };
 }
 
-/** Null: the cluster does not archive, or does so with commands that somebody wrote. */
+/**
+ * Recognizes the archive setting in the spec's parameters.
+ * @returns null if the cluster does not archive, or archives with commands that a user wrote.
+ */
 export function archiveSettingOf(spec: ClusterSpec): ArchiveSetting | null {
   const cluster = spec.postgres?.parameters?.cluster ?? {};
   if (!isArchiveModeOn(cluster)) return null;
@@ -48,7 +66,10 @@ export function archiveSettingOf(spec: ClusterSpec): ArchiveSetting | null {
     : null;
 }
 
-/** The call in one of the two `stanzaCommands`. Null: it is another command. */
+/**
+ * Extracts the pgBackRest program, configuration file and stanza from one of the two `stanzaCommands`.
+ * @returns null for any other command.
+ */
 export function toolInCommand(command: string): PgBackRest | null {
   const [, program = "", configFile, stanza] = CALL.exec(command) ?? [];
   if (stanza === undefined) return null;
@@ -60,37 +81,53 @@ export function toolInCommand(command: string): PgBackRest | null {
   return isOwn ? { kind: "pgbackrest", ...call, stanza, repository: null } : null;
 }
 
-/** `toolInCommand` of the cluster's `archive_command`. It stays when archiving is turned off, and so do the backups. */
+/**
+ * Returns the pgBackRest settings in the cluster's `archive_command`, as `toolInCommand` does. The result
+ * ignores `archive_mode`, because the stanza's backups remain when archiving is turned off.
+ */
 export function stanzaToolIn({ postgres }: ClusterSpec): PgBackRest | null {
   return toolInCommand(postgres?.parameters?.cluster?.["archive_command"] ?? "");
 }
 
-/** Where the present major's WAL is. Null: the commands are not those of a directory. */
+/**
+ * Returns the archive directory that holds the WAL of the current major version.
+ * @returns null if the spec's commands are not the `directoryCommands` of one directory.
+ */
 export function archiveDirectoryOf({ postgres }: ClusterSpec): string | null {
   const cluster = postgres?.parameters?.cluster ?? {};
   const directory = directoryInCommand(cluster["restore_command"] ?? "");
   return directory !== null && hasCommands(cluster, directoryCommands(directory)) ? directory : null;
 }
 
-/** The directory in one of the two `directoryCommands`. Null: it is another command. */
+/** Extracts the directory from one of the two `directoryCommands`. @returns null for any other command. */
 export function directoryInCommand(command: string): string | null {
   const [, written, read] = OWN.exec(command) ?? [];
   const word = written ?? read;
   return word?.match(/^'?\//) ? unquoted(word) : null;
 }
 
-/** The host's tool, with the archive that this command writes or reads. `wal-dir` of the host's file is for other commands. */
+/**
+ * Returns the host's backup tool, with the archive directory that `command` writes or reads as its WAL
+ * directory. `wal-dir` in the host's file applies only to commands other than the `directoryCommands`.
+ */
 export function withArchiveOf<Tool extends BackupTool | null>(tool: Tool, command: string): Tool {
   const walDirectory = directoryInCommand(command);
   return tool?.kind === "pg_basebackup" && walDirectory !== null ? { ...tool, walDirectory } : tool;
 }
 
-/** The host's tool, with what the cluster's `archive_command` adds to it. Null: this host makes no backups. */
+/**
+ * Returns the host's backup tool, completed with the stanza or archive directory from the cluster's
+ * `archive_command`.
+ * @returns null if this host takes no backups.
+ */
 export function toolInUse(tool: HostTool | null, { postgres }: ClusterSpec): BackupTool | null {
   return toolFor(tool, postgres?.parameters?.cluster?.["archive_command"] ?? "");
 }
 
-/** As `toolInUse`. A host that names no tool takes the command's: PostgreSQL runs that program there anyway. */
+/**
+ * Works like `toolInUse`, for a given `archive_command`. A host that names no tool uses the pgBackRest of
+ * that command, because PostgreSQL runs that program on the host anyway.
+ */
 export function toolFor(tool: HostTool | null, archiveCommand: string): BackupTool | null {
   if (tool === null) return toolInCommand(archiveCommand);
   if (tool.kind === "pg_basebackup") return withArchiveOf(tool, archiveCommand);
@@ -98,17 +135,24 @@ export function toolFor(tool: HostTool | null, archiveCommand: string): BackupTo
   return stanza === undefined ? null : { ...tool, stanza };
 }
 
-/** The archive of a new major, inside that of the setting. @param attempt from 1: an upgrade that was rolled back has filled the one before. */
+/**
+ * Returns the archive directory for a new major version, which lies inside the directory of the setting.
+ * @param attempt the number of the upgrade attempt, from 1. Each attempt needs a new directory, because an
+ * upgrade that was rolled back has left WAL in the previous one.
+ */
 export function directoryOfMajor(present: string, major: number, attempt: number): string {
   return `${withoutMajor(present)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
 }
 
-/** The directory of the setting. */
+/**
+ * Returns the directory of the setting, by removing the subdirectory of a major version from an archive
+ * directory.
+ */
 export function withoutMajor(directory: string): string {
   return directory.replace(OF_MAJOR, "") || directory;
 }
 
-/** Also `always`. PostgreSQL takes several spellings of `off`. */
+/** Checks whether `archive_mode` is `on` or `always`. PostgreSQL accepts several spellings of `off`. */
 export function isArchiveModeOn({ archive_mode: mode = "off" }: Parameters): boolean {
   return !/^(off|false|no|0)$/i.test(mode);
 }
@@ -117,7 +161,10 @@ function hasCommands(parameters: Parameters, commands: ArchiveCommands): boolean
   return Object.entries(commands).every(([name, command]) => parameters[name] === command);
 }
 
-/** For the shell, and for PostgreSQL's placeholders before it. No `%p` is left, which other code would take for one. */
+/**
+ * Quotes a text for the shell, and escapes `%` for PostgreSQL, which expands its placeholders first. The
+ * result never contains `%p`, which other code would mistake for a placeholder.
+ */
 export function quoted(text: string): string {
   if (/^[\w./=-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", "'\\''").replaceAll("%", "%%''")}'`;

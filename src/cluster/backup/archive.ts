@@ -1,109 +1,166 @@
-/** What is known of the archive for WAL. */
+/**
+ * The types in which members and supervisors describe the WAL archive, and small functions on the names of
+ * WAL files.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../failover/timelines.ts";
 import type { CheckStatus } from "./checked-wal.ts";
 
-/** What PostgreSQL's archiver says of itself. */
+/** The state of PostgreSQL's archiver, mostly from `pg_stat_archiver` and the archive status files. */
 export interface ArchiverReport {
-  /** The newest segment of the primary's timeline that it has archived, or else the last file of any kind. Null: none. */
+  /**
+   * The newest archived segment of the primary's timeline, or else the last archived file of any kind. Null
+   * if no file has been archived.
+   */
   readonly lastWal: string | null;
-  /** When it was written to the end, and when it was archived (epoch seconds). The first is null where the file is gone. */
+  /**
+   * The time at which `lastWal` was last written to, in epoch seconds. Null if the file is gone from
+   * `pg_wal`.
+   */
   readonly lastWrittenAt: number | null;
+  /** The time at which the archiver last archived a file, in epoch seconds. Null if it has archived none. */
   readonly lastTakenAt: number | null;
-  /** How often it succeeded, and how often it failed. */
+  /**
+   * The number of files that the archiver has archived. `failedCount` is the number of its failed attempts.
+   */
   readonly takenCount: number;
   readonly failedCount: number;
-  /** The file that the archive refused last, and has not taken since. */
+  /**
+   * The file of the archiver's last failure. Null if there was no failure, or if a file has been archived
+   * since.
+   */
   readonly failedWal: string | null;
-  /** Files that wait to be archived. */
+  /** The number of files that wait to be archived. */
   readonly waiting: number;
-  /** `archive_command`. Empty: there is none now. Null: a library archives instead. */
+  /**
+   * The value of `archive_command`. Empty if no command is set, and null if an `archive_library` archives
+   * instead.
+   */
   readonly command: string | null;
-  /** The size of a WAL file. */
+  /** The size of a WAL segment. */
   readonly segmentBytes: number;
-  /** Changes when a tablespace is created or dropped. */
+  /**
+   * A fingerprint of the server's tablespaces (the sum of their OIDs), which changes when a tablespace is
+   * created or dropped.
+   */
   readonly tablespaceMark: string;
 }
 
-/** Of a member: how far the archive has all WAL. */
+/** The part of a member's status that says which range of WAL the archive has. */
 export interface ArchiveStatus {
-  /** The archive has this WAL file and all before it. Null: none is known to be there. */
+  /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
   readonly lastWal: string | null;
-  /** From this file on the archive has all WAL, without a gap. Null: that is not known of any. */
+  /** The archive has all WAL from this file on, without a gap. Null if no such file is known. */
   readonly fromWal?: string | null;
-  /** Of the primary. What was committed by then is in the archive (epoch seconds). Null: not known. */
+  /**
+   * Everything that was committed by this time (in epoch seconds) is in the archive. Only the primary reports
+   * it. Null if the time is unknown.
+   */
   readonly completeAt?: number | null;
-  /** Of the primary. When the archive took a file last (epoch seconds). Null: never, as far as is known. */
+  /**
+   * The time at which a file was last archived, in epoch seconds. Only the primary reports it. Null if no
+   * file is known to have been archived.
+   */
   readonly lastTakenAt?: number | null;
-  /** Of the primary: files that wait to be archived. */
+  /** The number of files that wait to be archived. Only the primary reports it. */
   readonly waiting?: number;
   /**
-   * Of a former primary, which has archived what it still had. The archive has a gap before this file no more: it has all WAL from `fromWal`
-   * on. Absent: it has filled none.
+   * Set by a former primary that has archived the WAL that it still had. The gap before this file is closed,
+   * so the archive has all WAL from `fromWal` on. Absent if the member has filled no gap.
    */
   readonly filledBefore?: string;
-  /** Whether the archive returns what backups need. Absent: nothing is known yet, or an older release. */
+  /**
+   * The member's part in checking that the archive returns the WAL that backups need. Absent if nothing is
+   * known yet, or if the member runs an older release.
+   */
   readonly check?: CheckStatus;
-  /** Of the primary: files of earlier timelines among which the archive has others of the same name, at most some. */
+  /**
+   * The first few files of earlier timelines for which the archive has a different file of the same name.
+   * Only the primary reports them.
+   */
   readonly conflicts?: readonly string[];
   /**
-   * Of the primary: a file of its timeline, or of the next, that the archive has with other contents. The cluster has archived no later file of
-   * that timeline. Absent: none is known.
+   * A file of the primary's timeline, or of the next timeline, that the archive has with different contents.
+   * The cluster has archived no later file of that timeline. Only the primary reports it. Absent if no such
+   * file is known.
    */
   readonly foreignFrom?: string;
 }
 
-/** A WAL file of an earlier timeline that is not known to be in the archive. */
+/** A WAL file of an earlier timeline that a primary has, and that is not known to be in the archive. */
 export interface InheritedFile {
   readonly wal: string;
-  /** PostgreSQL's archiver is to take it. */
+  /** True if the file has a `.ready` status file, so that PostgreSQL's archiver will archive it. */
   readonly isOffered: boolean;
-  /** `lastWal` is of a timeline that was given up, and says nothing of this file. Absent: the order of their names decides. */
+  /**
+   * Set if the archive's `lastWal` is on an abandoned timeline, and so is no evidence that this file is
+   * archived. If absent, the file is taken as archived when its name is not later than `lastWal`.
+   */
   readonly isDoubted?: true;
 }
 
-/** What a supervisor knows of the archive. */
+/**
+ * What a supervisor has recorded about the archive. `lastWal` and `fromWal` have the same meaning as in
+ * `ArchiveStatus`.
+ */
 export interface NotedArchive {
   readonly lastWal: string | null;
   readonly fromWal: string | null;
-  /** The parents of the timeline of `lastWal`, which say how far it vouches for another history. Absent: not known, or an older release. */
+  /**
+   * The ancestors of the timeline of `lastWal`. They show how much of another timeline history is covered by
+   * `lastWal`. Absent if they are unknown, or if the member runs an older release.
+   */
   readonly lastAncestors?: readonly Ancestor[];
-  /** As in `ArchiveStatus`. */
+  /** The file before which a former primary has filled a gap, as in `ArchiveStatus`. */
   readonly filledBefore?: string;
 }
 
-/** WAL that a member had not archived when it was primary last. */
+/** The WAL that a member had not yet archived when it was last the primary. */
 export interface UnarchivedWal {
-  /** Whole segments, oldest first. */
+  /** The complete segments, oldest first. */
   readonly files: readonly { readonly wal: string; readonly timeline: TimelineId; readonly endLsn: Lsn }[];
-  /** As in `ArchiveStatus`, by what was known then. */
+  /**
+   * The file from which the archive had no gap (see `ArchiveStatus`), as far as the member knew when it was
+   * the primary.
+   */
   readonly fromWal: string | null;
 }
 
-/** The later of two WAL files, by their names. */
+/** Returns the later of two WAL files, by the order of their names. */
 export function laterWal(one: string | null, other: string | null): string | null {
   return (one ?? "") > (other ?? "") ? one : other;
 }
 
-/** What the archive has under the name of a file: the same WAL, another, or nothing that it gives out. */
+/**
+ * The result of comparing a local WAL file with the archive's file of the same name. The archive returns the
+ * `same` WAL, `other` contents, or no file at all (`absent`).
+ */
 export type ArchiveAnswer = "same" | "other" | "absent";
 
 /**
- * How it ended when a member was to archive a file. `same`, `other`, `cut-short`: what the archive returns now. `refused`: still nothing.
- * `away`: it returns no other file either, and `not-here`: the member lacks the file or a command, so nothing was tried.
+ * The result of asking a member to archive a file.
+ *
+ * - `same`, `other` and `cut-short` say what the archive returns afterwards: the same WAL, different
+ *   contents, or only the beginning of the file.
+ * - `refused` means that the archive still returns nothing.
+ * - `away` means that nothing was tried, because the archive returns no other file either.
+ * - `not-here` means that nothing was tried, because the member lacks the file or a command.
  */
 export type OfferResult = "same" | "other" | "cut-short" | "refused" | "away" | "not-here";
 
-/** What PostgreSQL archives by itself: WAL segments, the last one of a timeline that was left, and histories of timelines. */
+/**
+ * Matches the files that PostgreSQL archives by itself: WAL segments, the `.partial` last segment of an old
+ * timeline, and timeline history files.
+ */
 export const WAL_FILE = /^(?:[0-9A-F]{24}(?:\.partial)?|[0-9A-F]{8}\.history)$/;
 
-/** The timeline of a segment or a history, by its name. */
+/** Returns the timeline in the name of a segment or a timeline history file. */
 export function timelineOfWal(wal: string): TimelineId {
   return Number.parseInt(wal.slice(0, 8), 16) as TimelineId;
 }
 
-/** For example `0000001A.history`. */
+/** Returns the name of a timeline's history file, for example `0000001A.history`. */
 export function historyFileName(timeline: TimelineId): string {
   return `${timeline.toString(16).toUpperCase().padStart(8, "0")}.history`;
 }

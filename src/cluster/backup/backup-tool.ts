@@ -1,58 +1,87 @@
-/** The program that makes a host's backups. Only the host's file names it: the API never sets a program (`roadmap/0009`). */
+/**
+ * The program that takes a host's backups, with its settings. Only the host's file can name the program, and
+ * the API never sets one (`roadmap/0009`).
+ */
 
 export type BackupTool = PgBasebackup | PgBackRest;
 
 export interface PgBasebackup {
   readonly kind: "pg_basebackup";
-  /** Each backup is a directory in this one. */
+  /** The directory that holds the backups, each in a subdirectory. */
   readonly directory: string;
-  /** Where `archive_command` puts WAL. Null: the file does not say, and no WAL is removed. */
+  /**
+   * The directory into which `archive_command` puts WAL. Null if the host's file does not name it, in which
+   * case no WAL is removed.
+   */
   readonly walDirectory: string | null;
 }
 
 export interface PgBackRest {
   readonly kind: "pgbackrest";
-  /** A path, or a name in `PATH`. */
+  /** The path of pgBackRest's executable, or a name in `PATH`. */
   readonly program: string;
   readonly stanza: string;
-  /** Null: pgBackRest finds its own. */
+  /** The path of pgBackRest's configuration file. If null, pgBackRest uses its default. */
   readonly configFile: string | null;
-  /** The N of `repoN-…`. Null: pgBackRest's first. */
+  /**
+   * The number N of the repository, as in pgBackRest's `repoN-…` options. If null, pgBackRest uses its first
+   * repository.
+   */
   readonly repository: number | null;
 }
 
-/** As the host's file has it. A stanza that is null is the one that the spec names. */
+/**
+ * A backup tool as the host's file configures it. If `stanza` is null, the stanza that the spec names is
+ * used.
+ */
 export type HostTool = PgBasebackup | (Omit<PgBackRest, "stanza"> & { readonly stanza: string | null });
 
-/** A member's part of its status. */
+/** The part of a member's status that describes its backup tool. */
 export interface ToolReport {
-  /** With what this host makes backups. Absent: a witness, or an older release. */
+  /**
+   * The tool with which this host takes backups. Absent if the member is a witness or runs an older release.
+   */
   readonly backupTool?: BackupTool["kind"] | "none";
-  /** Absent: no stanza is needed, no server runs here with the cluster's data, or an older release. */
+  /**
+   * The state of pgBackRest's stanza. Absent if no stanza is needed, if no server with the cluster's data
+   * runs on this host, or if the member runs an older release.
+   */
   readonly stanza?: StanzaStatus;
 }
 
-/** What a member's last look at pgBackRest's repositories has shown. */
+/** The result of a member's last check of pgBackRest's repositories. */
 export interface StanzaStatus {
   readonly name: string;
-  /** `ready`: each has the stanza for the cluster's present data. `pending`: it is being looked at, created or upgraded. */
+  /**
+   * `ready` means that every repository has the stanza for the cluster's current data. `pending` means that
+   * the stanza is being checked, created or upgraded.
+   */
   readonly state: "ready" | "pending" | "unusable";
-  /** These two go with `unusable`. `failed`: the problem has pgBackRest's words. */
+  /**
+   * Why the stanza is `unusable`. `reason` and `problem` are set only in that state. With the reason
+   * `failed`, `problem` holds pgBackRest's error message.
+   */
   readonly reason?: "failed" | "foreign" | "missing";
   readonly problem?: string;
 }
 
-/** The stanza in one repository. */
+/** The state of the stanza in one pgBackRest repository. */
 export interface RepositoryStanza {
-  /** The N of `repoN-…`. */
+  /** The number N of the repository, as in pgBackRest's `repoN-…` options. */
   readonly key: number;
-  /** The system identifier whose WAL it takes now. Null: there is no such stanza, or that is not known. */
+  /**
+   * The system identifier of the data whose WAL the stanza currently accepts. Null if the repository has no
+   * such stanza, or if the identifier is unknown.
+   */
   readonly system: string | null;
-  /** Why the repository cannot be read. */
+  /** The reason why the repository cannot be read. */
   readonly problem?: string;
 }
 
-/** These repositories have had the stanza, last for this system identifier of the cluster. */
+/**
+ * The cluster state's record of a stanza: the repositories in which it has been seen, and the cluster's
+ * system identifier at the last time that it was seen.
+ */
 export interface NotedStanza {
   readonly name: string;
   readonly system: string;
@@ -63,30 +92,39 @@ export const STANZA_STEPS = ["stanza-create", "stanza-upgrade"] as const;
 
 export type StanzaStep = (typeof STANZA_STEPS)[number];
 
-/** Where its backups are, in words. */
+/** Describes a stanza as the location of backups, for use in messages. */
 export function placeOfStanza(stanza: string): string {
   return `pgBackRest's stanza ${stanza}`;
 }
 
 export const STANZA = /^\w[\w.-]{0,99}$/;
 
-/** A differential backup has the changes since the last full one, an incremental one those since the last of any type. */
+/**
+ * A differential backup has the changes since the last full backup. An incremental backup has the changes
+ * since the last backup of any type.
+ */
 export const BACKUP_TYPES = ["full", "differential", "incremental"] as const;
 
 export type BackupType = (typeof BACKUP_TYPES)[number];
 
-/** A tool in a question to the supervisor. Members and supervisors of 0.3.0 know only `directory`. */
+/**
+ * The fields that name a backup tool in a request to the supervisor. Members and supervisors of release 0.3.0
+ * know only `directory`.
+ */
 export interface ToolFields {
   readonly tool?: BackupTool;
   readonly directory?: string;
 }
 
-/** The fields that a supervisor of any release reads. */
+/** Returns the request fields for a tool, in a form that a supervisor of any release can read. */
 export function toolFields(tool: BackupTool): ToolFields {
   return tool.kind === "pg_basebackup" ? { tool, directory: tool.directory } : { tool };
 }
 
-/** @throws {Error} if the question names none. */
+/**
+ * Returns the backup tool that a request to the supervisor names.
+ * @throws {Error} if the request names none.
+ */
 export function toolIn({ tool, directory }: ToolFields): BackupTool {
   if (tool !== undefined) return tool;
   if (directory === undefined) throw new Error("the request names no backup tool");

@@ -1,4 +1,7 @@
-/** Backups of PostgreSQL's data, made by guacamole. */
+/**
+ * The types that describe backups of PostgreSQL's data and a supervisor's report on them, with small
+ * functions on both.
+ */
 
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { ClusterState } from "../state.ts";
@@ -6,36 +9,59 @@ import type { BackupType } from "./backup-tool.ts";
 import type { RestoreRequest } from "./restore.ts";
 
 export interface Backup {
-  /** Of its directory, or pgBackRest's label. */
+  /** The name of the backup's directory, or pgBackRest's label for the backup. */
   readonly name: string;
-  /** On whose host it was made. Empty: guacamole did not make it. */
+  /**
+   * The name of the member on whose host the backup was taken. Empty if guacamole did not take the backup.
+   */
   readonly member: string;
   readonly startedAtMs: number;
-  /** From this moment on everything can be restored, as far as the archive has the WAL. */
+  /**
+   * The time at which the backup finished. Any later moment can be restored from the backup, as far as the
+   * archive has the WAL.
+   */
   readonly endedAtMs: number;
-  /** The WAL file in which its recovery begins. */
+  /** The WAL file in which the recovery of this backup starts. */
   readonly startWal: string;
-  /** From here on its data is consistent, by its manifest. Absent: that is missing, or a supervisor of 0.3.0 lists it. */
+  /**
+   * The position from which the backup's data is consistent, according to its manifest. Absent if the
+   * manifest is missing, or if a supervisor of release 0.3.0 lists the backup.
+   */
   readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
-  /** pgBackRest has copied pages whose checksums are wrong. */
+  /** Set if pgBackRest has copied pages with wrong checksums into the backup. */
   readonly hasDamagedPages?: true;
-  /** Absent: its control file is missing, or a supervisor of 0.3.0 lists it. */
+  /**
+   * The system identifier from the backup's control file. Absent if that file is missing, or if a supervisor
+   * of release 0.3.0 lists the backup.
+   */
   readonly systemIdentifier?: string;
-  /** Absent: it is full. */
+  /** If absent, the backup is a full backup. */
   readonly type?: BackupType;
-  /** The name of the backup that it builds on. Absent: it is full. */
+  /** The name of the backup that this one builds on. Absent for a full backup. */
   readonly prior?: string;
-  /** The shell command that brings it to `%p`. Absent: it is the directory `name` in that of the report. */
+  /**
+   * The shell command that restores the backup's files into the directory `%p`. If absent, the backup is the
+   * subdirectory `name` of the report's `directory`.
+   */
   readonly command?: string;
-  /** The member's data has a tablespace that it lacks, and recovery stops where that was created. */
+  /**
+   * Set if the member's data has a tablespace that the backup lacks. A recovery of the backup stops where
+   * that tablespace was created.
+   */
   readonly lacksTablespace?: true;
-  /** The ids of the keys that open the cluster state in it. Absent: it has none. */
+  /**
+   * The ids of the keys that can decrypt the cluster state in the backup. Absent if the backup contains no
+   * cluster state.
+   */
   readonly stateKeys?: readonly string[];
 }
 
-/** Clusters that were built one after the other may share a directory for backups. One that is being removed is the cluster's no more. */
+/**
+ * Checks whether a backup belongs to this cluster, since clusters that were built one after the other may
+ * share a backup directory. A backup that is being removed does not belong to the cluster.
+ */
 export function isBackupOf(
   { systemIdentifier, expiry }: Pick<ClusterState, "systemIdentifier" | "expiry">,
   backup: Backup,
@@ -44,7 +70,10 @@ export function isBackupOf(
   return !isExpiring && (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
-/** Each full backup with those that build on it, oldest first. A set stays or goes as a whole. */
+/**
+ * Groups backups into backup sets, oldest first. A set is a full backup with the backups that build on it,
+ * and is retained or removed as a unit.
+ */
 export function setsOf(backups: readonly Backup[]): readonly (readonly Backup[])[] {
   const roots = new Map<string, string>();
   for (const { name, prior } of backups)
@@ -52,64 +81,80 @@ export function setsOf(backups: readonly Backup[]): readonly (readonly Backup[])
   return [...Map.groupBy(backups, ({ name }) => roots.get(name)).values()];
 }
 
-/** How far a copy is. `pg_basebackup` counts bytes, and pgBackRest gives a percentage. Neither: it has not begun. */
+/**
+ * The progress of a running backup. `pg_basebackup` reports bytes, and pgBackRest reports a percentage. If
+ * neither is set, the copying has not started.
+ */
 export interface BackupProgress {
   readonly doneBytes: number | null;
   readonly totalBytes: number | null;
   readonly percent?: number;
 }
 
-/** It lies among the backups, and is not listed as one. */
+/** An entry in the backup storage that is damaged, and so is not listed as a backup. */
 export interface DamagedEntry {
   readonly name: string;
   readonly why: string;
 }
 
-/** What a member's supervisor says of backups. */
+/** A supervisor's report on the backups that its host sees, and on the backup that it is taking. */
 export interface BackupReport {
-  /** For backups that have a `command`: words that say where they are. */
+  /**
+   * The directory that holds the backups. For backups that have a `command`, it is only a description of
+   * their location.
+   */
   readonly directory: string;
-  /** The complete ones in the directory, oldest first. */
+  /** The complete backups in the directory, oldest first. */
   readonly backups: readonly Backup[];
-  /** Absent: there is none. */
+  /** The damaged entries in the directory. Absent if there are none. */
   readonly damaged?: readonly DamagedEntry[];
-  /** One is being made now. pgBackRest gives it another name at its end. */
+  /**
+   * The backup that is being taken, or null. With pgBackRest, the backup gets a different name when it
+   * finishes.
+   */
   readonly running: ({ readonly name: string } & BackupProgress) | null;
-  /** Why the last one failed that was begun here. */
+  /** The reason why the last backup that was started on this host has failed. */
   readonly problem: string | null;
-  /** The last one that was begun here, and its operation. Absent: none since the supervisor started, or it had no operation. */
+  /**
+   * The last backup that was started on this host, and its operation. Absent if no backup was started since
+   * the supervisor started, or if the backup had no operation.
+   */
   readonly begun?: {
     readonly name: string;
     readonly operationId: string;
     readonly isComplete?: true;
-    /** Sentences about a complete one. */
+    /** Remarks about the completed backup, as sentences. */
     readonly remarks?: readonly string[];
   };
 }
 
 /**
- * Asked of the primary. `close-wal`: if it archives, it commits and ends its WAL file. `checkpoint-tablespaces`: if a tablespace is newer than
- * the last checkpoint, it writes one.
+ * What the primary can be asked to do before a backup or a restore. With `close-wal`, a primary that archives
+ * commits a transaction and switches to a new WAL file. With `checkpoint-tablespaces`, it writes a checkpoint
+ * if a tablespace is newer than the last checkpoint.
  */
 export type Preparation = "close-wal" | "checkpoint-tablespaces";
 
-/** Where the primary's WAL ends after that, and in which file. */
+/** The position at which the primary's WAL ends after a `Preparation`, and the WAL file in which it ends. */
 export interface WalEnd {
   readonly lsn: Lsn;
   readonly wal: string;
 }
 
-/** The result of a backup's operation. Its record has the name nowhere else. */
+/**
+ * Returns the final message of a successful backup's operation. The operation's record has the backup's name
+ * only in this message.
+ */
 export function completeMessage(name: string, directory = "", remarks: readonly string[] = []): string {
   return [`${name} is complete in ${directory}`, ...remarks].join(". ");
 }
 
-/** Whether it is the last one that the cluster has recorded as made. */
+/** Checks whether `name` is the last backup that the cluster state records as successful. */
 export function isLastMade({ jobs }: Pick<ClusterState, "jobs">, name: string): boolean {
   return jobs?.backup?.succeeded?.line.message?.startsWith(completeMessage(name)) === true;
 }
 
-/** How a restore gets a backup of this report. */
+/** Returns the directory or the command from which a restore gets a backup that this report lists. */
 export function restoreSourceOf(
   { directory }: BackupReport,
   { name, command }: Backup,

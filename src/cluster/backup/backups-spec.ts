@@ -1,4 +1,7 @@
-/** When backups are made and rehearsed, and how long they are kept (`roadmap/0022-backups.md`). */
+/**
+ * The spec's section `backups`, which says when backups and restore tests run, and how long backups are
+ * retained (`roadmap/0022-backups.md`).
+ */
 
 import { DEFAULT_TIME_ZONE, nextDue, type Schedule } from "../../base/schedule.ts";
 import type { CloneFrom } from "../member.ts";
@@ -6,46 +9,62 @@ import { BACKUP_TYPES, type BackupType } from "./backup-tool.ts";
 import type { Job } from "./job-records.ts";
 
 export interface BackupsSpec {
-  /** Texts of `base/schedule.ts`. Absent: backups are made only on request. */
+  /**
+   * The schedule for each type of backup, in the syntax of `base/schedule.ts`. If absent, backups are taken
+   * only on request.
+   */
   readonly schedule?: Readonly<Partial<Record<BackupType, string>>>;
-  /** Of all schedules in this section. Absent: UTC. */
+  /** The time zone of all schedules in this section. If absent, it is UTC. */
   readonly timeZone?: string;
-  /** Absent: guacamole removes nothing. */
+  /** If absent, guacamole removes no backups and no WAL. */
   readonly retention?: Retention;
+  /** The schedule and the queries of restore tests. */
   readonly rehearsal?: RehearsalSpec;
-  /** Absent: `primary`. */
+  /** The source from which standbys are cloned. If absent, it is `primary`. */
   readonly cloneFrom?: CloneFrom;
-  /** Each backup has the cluster state, encrypted for these (`state-keys.ts`). Absent: it has none. */
+  /**
+   * The public keys for which the cluster state in each backup is encrypted (`state-keys.ts`). If absent,
+   * backups contain no cluster state.
+   */
   readonly publicKeys?: readonly string[];
 }
 
-/** It has at least one field. A backup stays while either needs it. */
+/**
+ * The policy for removing old backups. At least one field is set, and a backup is retained while either field
+ * needs it.
+ */
 export interface Retention {
-  /** Every moment of this time before now stays restorable. */
+  /** The length of the recovery window. Every moment within this time before now stays restorable. */
   readonly windowMs?: number;
-  /** So many of the newest full backups stay, with those that build on them. */
+  /** How many of the newest full backups are retained, together with the backups that build on them. */
   readonly fullBackups?: number;
 }
 
 export interface RehearsalSpec {
-  /** Absent: only on request. */
+  /** If absent, restore tests run only on request. */
   readonly schedule?: string;
-  /** Absent: the recovery and `pg_amcheck` decide alone. */
+  /**
+   * The user's queries that the restored data must pass. If absent, only the recovery and the built-in checks
+   * such as `pg_amcheck` decide the result.
+   */
   readonly checks?: readonly RehearsalCheck[];
 }
 
-/** A query that must return one row with one column that is true. */
+/** A user's query for restore tests. It must return one row with one column whose value is true. */
 export interface RehearsalCheck {
   readonly database: string;
   readonly sql: string;
 }
 
-/** One line of a job's schedule. `type` is absent for a rehearsal. */
+/** One entry of a job's schedule. `type` is absent for a restore test. */
 export interface JobSchedule extends Schedule {
   readonly type?: BackupType;
 }
 
-/** For backups the largest type comes first. Empty: the job runs only on request. */
+/**
+ * Lists a job's schedules. For backups the order is full, differential, incremental. The list is empty if the
+ * job runs only on request.
+ */
 export function schedulesOf(spec: BackupsSpec | undefined, job: Job): readonly JobSchedule[] {
   const timeZone = spec?.timeZone ?? DEFAULT_TIME_ZONE;
   const rehearsal = spec?.rehearsal?.schedule;
@@ -56,7 +75,10 @@ export function schedulesOf(spec: BackupsSpec | undefined, job: Job): readonly J
   });
 }
 
-/** Infinite without a schedule. */
+/**
+ * Returns the first time after `afterMs` at which any of the schedules is due, or `Infinity` if there is no
+ * schedule.
+ */
 export function nextOf(schedules: readonly Schedule[], afterMs: number): number {
   return Math.min(...schedules.map((each) => nextDue(each, afterMs)));
 }

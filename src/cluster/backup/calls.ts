@@ -1,3 +1,4 @@
+/** Declares the calls between hosts that concern backups, the WAL archive and restores. */
 import type { Ancestor } from "../failover/timelines.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { OfferResult } from "./archive.ts";
@@ -10,14 +11,17 @@ import type { LookBackQuestion, LookBackReport } from "./look-back.ts";
 import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
-/** The backups that a member sees; with `isNew` it begins another. Null: its host has no directory for any. */
+/**
+ * Lists the backups that a member sees. With `isNew`, the member also starts a new backup. The answer is null
+ * if its host has no storage for backups.
+ */
 export const BACKUPS = hostCall({
   method: "backups",
   deadlineMs: 10_000,
   request: trusted<{
     readonly isNew: boolean;
     readonly type?: BackupType;
-    /** Backups that the new one must not build on. */
+    /** The names of damaged backups that the new backup must not build on. */
     readonly unsound?: readonly string[];
     readonly operationId?: string;
   }>,
@@ -25,19 +29,25 @@ export const BACKUPS = hostCall({
   answerField: "backups",
 });
 
-/** Why a host could not archive there; null: it can. `pgbackrest` is absent unless the host's file names that tool. */
+/**
+ * Tests whether a host could archive WAL to a directory or a stanza. `problem` is null if the host can.
+ * `pgbackrest` is absent unless the host's file names that tool.
+ */
 export const TRY_ARCHIVE = hostCall({
   method: "try-archive",
   deadlineMs: 15_000,
   request: trusted<
     ArchiveSetting & {
-      /** The cluster's system identifier, once it has one. */
+      /** The cluster's system identifier. Absent until the cluster has one. */
       readonly system?: string;
-      /** The host makes an archive of the directory, which is not empty then. */
+      /**
+       * Makes the host create a marker in the directory, so that the directory is an archive and is not
+       * reported as empty.
+       */
       readonly marks?: true;
-      /** It takes that mark away again. */
+      /** Makes the host remove the marker that `marks` has created. */
       readonly unmarks?: true;
-      /** The mark is that of the dry run with this number, and counts for no other request. */
+      /** The number of a dry run. The marker belongs to that dry run, and other requests ignore it. */
       readonly trial?: number;
     }
   >,
@@ -48,7 +58,7 @@ export const TRY_ARCHIVE = hostCall({
   }>,
 });
 
-/** Why a host's tool makes no backups. Null: nothing is known against it. */
+/** Asks why a host's backup tool cannot take backups. The answer is null if no problem is known. */
 export const TRY_BACKUP_TOOL = hostCall({
   method: "try-backup-tool",
   deadlineMs: 3_000,
@@ -57,7 +67,10 @@ export const TRY_BACKUP_TOOL = hostCall({
   answerField: "why",
 });
 
-/** The backups that a member sees, and what it does and needs, for the retention. */
+/**
+ * Asks a member for what the retention must know: the backups that it sees, the work that it is doing, and
+ * the WAL that it needs.
+ */
 export const STORAGE = hostCall({
   method: "storage",
   deadlineMs: 15_000,
@@ -65,7 +78,10 @@ export const STORAGE = hostCall({
   answer: trusted<HostStorage>,
 });
 
-/** One step of the removal with this id. Null: the step only looks. */
+/**
+ * Makes a member run one step of the removal with the id `expiryId`. The id is null for a step that only
+ * checks and removes nothing.
+ */
 export const REMOVE_OLD = hostCall({
   method: "remove-old",
   deadlineMs: 20_000,
@@ -73,7 +89,10 @@ export const REMOVE_OLD = hostCall({
   answer: trusted<StepResult>,
 });
 
-/** The leader says what the retention keeps. Unless `isDryRun`, it removes the rest first. `retention` is tried in place of the spec's. */
+/**
+ * Asks the leader which backups the retention keeps. Unless `isDryRun` is set, the leader removes the other
+ * backups first. If `retention` is given, it is evaluated in place of the spec's retention.
+ */
 export const EXPIRE = hostCall({
   method: "expire",
   deadlineMs: 55_000,
@@ -81,7 +100,10 @@ export const EXPIRE = hostCall({
   answer: trusted<ExpiryReport>,
 });
 
-/** The primary writes WAL that a backup or a restore needs. `point` names a restore point that `close-wal` makes first. Null: there was nothing to do. */
+/**
+ * Makes the primary write the WAL that a backup or a restore needs. `point` names a restore point that
+ * `close-wal` creates first. The answer is null if there was nothing to do.
+ */
 export const PREPARE = hostCall({
   method: "prepare",
   deadlineMs: 25_000,
@@ -90,7 +112,10 @@ export const PREPARE = hostCall({
   answerField: "written",
 });
 
-/** Has a member archive a file of the history with these ancestors again, if one of `probes` comes back from the archive on its host. */
+/**
+ * Makes a member archive a WAL file again. `ancestors` identifies the timeline history to which the file
+ * belongs. The member acts only if the archive on its host returns one of the files in `probes`.
+ */
 export const OFFER_WAL = hostCall({
   method: "offer-wal",
   deadlineMs: 320_000,
@@ -103,7 +128,10 @@ export const OFFER_WAL = hostCall({
   answerField: "offered",
 });
 
-/** Has a member restore a backup for a test, or report how that went. Null: it has made no rehearsal. */
+/**
+ * Makes a member start a restore test, or report on its last one. The answer is null if the member has run no
+ * restore test.
+ */
 export const REHEARSAL = hostCall({
   method: "rehearsal",
   deadlineMs: 20_000,
@@ -112,7 +140,10 @@ export const REHEARSAL = hostCall({
   answerField: "rehearsal",
 });
 
-/** Has a member recover a backup, or report how that went. Null: it restored nothing. */
+/**
+ * Makes a member recover a backup, or report on the recovery. The answer is null if the member has restored
+ * nothing.
+ */
 export const RESTORE = hostCall({
   method: "restore",
   deadlineMs: 60_000,
@@ -121,7 +152,10 @@ export const RESTORE = hostCall({
   answerField: "restore",
 });
 
-/** Has a member search the WAL, open or close a temporary copy, or report on either. Null: it has never done that. */
+/**
+ * Makes a member search the WAL, open or close a temporary copy, or report on its last search or copy. The
+ * answer is null if the member has done neither.
+ */
 export const LOOK_BACK = hostCall({
   method: "look-back",
   deadlineMs: 55_000,

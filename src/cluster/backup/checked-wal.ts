@@ -1,4 +1,7 @@
-/** What `restore_command` was seen to return of the WAL that backups need. Members tell each other; none of it is in the log. */
+/**
+ * The records of the archive check, in which one member fetches the WAL that backups need through
+ * `restore_command`. Members share these records in their statuses. None of them is in the Raft log.
+ */
 
 import type { TimelineId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
@@ -6,84 +9,132 @@ import type { Position } from "../../base/lsn.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterState } from "../state.ts";
 
-/** A segment of the present history by where it begins, or the history file of a timeline. */
+/**
+ * A file that a backup needs: a segment of the current timeline history, given by its start LSN, or the
+ * history file of a timeline.
+ */
 export type NeededFile = { readonly lsn: number } | { readonly history: TimelineId };
 
-/** What was committed by `atMs` is in the WAL before this position, the end of a segment. */
+/**
+ * A segment boundary with a time. Everything that was committed by `atMs` is in the WAL before this position.
+ */
 export interface WalMark extends Position {
   readonly atMs: number;
 }
 
-/** The work that is done, so that another member or the next process goes on from there. */
+/** The progress of the archive check, from which another member or the next process can continue. */
 export interface CheckedWal {
-  /** Counts the changes: of two records the one with the higher count holds. */
+  /**
+   * The version of this record, which each change increments. Of two records, the one with the higher count
+   * is used.
+   */
   readonly count: number;
-  /** `commandMarkOf` the command that returned the files. */
+  /** The fingerprint (`commandMarkOf`) of the `restore_command` that returned the files. */
   readonly commandMark: string;
-  /** Positions are on the history of this timeline. */
+  /** The timeline to whose history all positions in this record refer. */
   readonly timeline: TimelineId;
-  /** Segments that were returned, in their order. Ranges do not touch, and `to` is not part of one. */
+  /**
+   * The LSN ranges of the segments that `restore_command` has returned, in ascending order. No two ranges are
+   * adjacent, and `to` is exclusive.
+   */
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
   /**
-   * Segments from here on were returned only a moment after they were archived, perhaps from a cache that a power cut empties. Absent: the
-   * record is of a release before 0.5.0.
+   * The segments from this LSN on were returned only shortly after they were archived, perhaps from a cache
+   * that a power failure would empty. Absent in a record of a release before 0.5.0.
    */
   readonly youngFromLsn?: number;
-  /** Timelines whose history files were returned. */
+  /** The timelines whose history files `restore_command` has returned. */
   readonly histories: readonly TimelineId[];
-  /** The latest mark that the check has reached. */
+  /** The latest point up to which the check has fetched the WAL. */
   readonly reached: WalMark | null;
-  /** The mark that it works towards. It stays until it is reached: the archive's end may move faster than the check. */
+  /**
+   * The point that the check is working towards. The goal does not move until it is reached, because the
+   * archive may grow faster than the check proceeds.
+   */
   readonly goal: WalMark | null;
-  /** The last file that was not returned, unless it was since. */
+  /**
+   * The last file that `restore_command` failed to return. Null if there is none, or if the file has been
+   * returned since.
+   */
   readonly missing: { readonly file: NeededFile; readonly member: string; readonly why: string } | null;
 }
 
-/** What follows from the check for the backups that one member sees. */
+/** What the archive check concludes about the backups that one member sees. */
 export interface RestoreVerdict {
-  /** As in `CheckedWal`. */
+  /** The fingerprint of the `restore_command` that was checked, as in `CheckedWal`. */
   readonly commandMark: string;
-  /** The oldest backup from which all WAL was returned, and up to which moment. Null: there is none. */
+  /**
+   * The oldest backup from which all WAL was returned, and the period that can be restored from it. Null if
+   * there is no such backup.
+   */
   readonly restorable: { readonly backup: string; readonly fromMs: number; readonly untilMs: number } | null;
-  /** How many files the backups need, and how many of these were returned. */
+  /**
+   * The number of files that the backups need. `returnedCount` says how many of them `restore_command` has
+   * returned.
+   */
   readonly neededCount: number;
   readonly returnedCount: number;
-  /** The file at which the check stands. `isGap`: the newest backup needs it, and a new backup would not. */
+  /**
+   * The needed file that the archive does not return, so that the check cannot proceed. `isGap` is set if the
+   * newest backup needs the file and a new backup would not.
+   */
   readonly missing: {
     readonly wal: string;
     readonly member: string;
     readonly why: string;
     readonly isGap?: true;
-    /** This member has the file, and could not put it into the archive. Absent: that is not known of any. */
+    /**
+     * A member that has the file, but could not put it into the archive. Absent if no such member is known.
+     */
     readonly refused?: { readonly member: string; readonly result: "refused" | "cut-short" | "other" };
   } | null;
 }
 
-/** A member's part in the check. */
+/** A member's part in the archive check, which it publishes in its status. */
 export interface CheckStatus {
-  /** How many backups its host has, of any history. Null: they are not listed yet, or cannot be. */
+  /**
+   * The number of backups that the member's host has, on any timeline history. Null if they have not been
+   * listed yet, or cannot be listed.
+   */
   readonly backupCount: number | null;
-  /** When the newest one on the present history ended. Null: there is none. */
+  /**
+   * The time at which the newest backup on the current timeline history finished. Null if there is no such
+   * backup.
+   */
   readonly newestBackupAtMs: number | null;
-  /** The keys that open its cluster state. Absent: it has none. */
+  /**
+   * The ids of the keys that can decrypt the cluster state in the newest backup. Absent if that backup
+   * contains no cluster state.
+   */
   readonly stateKeys?: readonly string[];
-  /** The name of the newest backup, if it has pages with wrong checksums. */
+  /** The name of the newest backup, if that backup has pages with wrong checksums. */
   readonly withDamagedPages?: string;
-  /** A tablespace was created after the newest backup. */
+  /** Set if a tablespace was created after the newest backup. */
   readonly lacksTablespace?: true;
-  /** With `lacksTablespace`: it changes with each further one. */
+  /**
+   * A fingerprint of the tablespaces, which changes with each further tablespace. It is set together with
+   * `lacksTablespace`.
+   */
   readonly tablespaceMark?: string;
-  /** Its supervisor did not do the last check, so it leaves the work to others for a while. */
+  /**
+   * True if the member's supervisor failed to carry out the last fetch. The member then leaves the check to
+   * other members for a while.
+   */
   readonly isUnable: boolean;
-  /** The newest record that it knows. */
+  /** The newest record of the check's progress that this member knows. */
   readonly checked: CheckedWal | null;
-  /** Only of the member that checks. */
+  /** The conclusion of the check. Only the member that runs the check has one. */
   readonly verdict: RestoreVerdict | null;
 }
 
-/** Tells one `restore_command` of one cluster from another without showing it: it may hold keys. pgBackRest's is the same for each major. */
+/**
+ * Returns a hash that identifies the cluster's `restore_command` without revealing it, because the command
+ * may contain keys. After a change of the major version the hash includes the system identifier, because
+ * pgBackRest's command is the same for every major version.
+ */
 export function commandMarkOf({ clusterId, spec, systemIdentifier, formerSystems }: ClusterState): string {
-  // Until the first change of the major, members of earlier releases must come to the same mark.
+  // The system identifier is omitted until the first change of the major version, because members of earlier
+  // releases must compute the same hash.
   const system = formerSystems === undefined ? "" : ` ${systemIdentifier}`;
   return hashJson(`${clusterId} ${restoreCommandOf(spec)}${system}`);
 }

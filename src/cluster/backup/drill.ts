@@ -1,8 +1,10 @@
 /**
- * A drill is a cluster from a backup that may run beside the one that made the backup (`roadmap/0022-backups.md`).
+ * The rules for a disaster recovery drill. A drill is a cluster that was recovered from a backup, and that
+ * may run beside the live cluster that took the backup (`roadmap/0022-backups.md`).
  *
- * No loop asks whether it is in a drill. Its state lacks all that would act on the living cluster, and `apply()` refuses each command that
- * would bring any of it back. So these rules may change only with the feature level.
+ * No loop checks whether it runs in a drill. Instead, a drill's cluster state lacks everything that would act
+ * on the live cluster, and `apply()` refuses each command that would bring any of it back. Because `apply()`
+ * uses these rules, they may change only with the feature level.
  */
 import { type Applied, refuse } from "../applied.ts";
 import { withoutUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
@@ -11,18 +13,25 @@ import type { DeclaredSpec } from "../roles/declared.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 
-/** They are set and not left out, since the backup's own `postgresql.conf` and `postgresql.auto.conf` may have other values. */
+/**
+ * The parameters that keep a drill from acting on the live cluster. They are set explicitly, because the
+ * backup's own `postgresql.conf` and `postgresql.auto.conf` may have other values.
+ */
 const SILENCED: Parameters = {
   archive_mode: "off",
   archive_command: "",
   archive_library: "",
   archive_cleanup_command: "",
   recovery_end_command: "",
-  // A subscription that SQL enables would use up the slot of the living subscriber.
+  // Without this limit, a subscription that somebody enables with SQL would consume the replication slot of
+  // the live subscriber.
   max_logical_replication_workers: "0",
 };
 
-/** The recovered state as that of a drill. Former clusters are forgotten, so their members are not even asked. */
+/**
+ * Turns a recovered cluster state into the state of a drill. The former clusters are dropped from the state,
+ * so the drill does not even contact their members.
+ */
 export function asDrill(state: ClusterState): ClusterState {
   const {
     link: _link,
@@ -33,7 +42,7 @@ export function asDrill(state: ClusterState): ClusterState {
   } = withoutUnconfirmed(state, ["left-slots", "unlinked-site"]);
   const { backups: _backups, declared, postgres, ...spec } = state.spec;
   const unset = Object.fromEntries(Object.keys(SILENCED).map((name) => [name, null]));
-  // Those of single members go with the members.
+  // The parameters of individual members are dropped, because those members are not part of the drill.
   const { members: _members, ...layers } = postgres?.parameters ?? {};
   const parameters = changedLayers(layers, { cluster: SILENCED, primary: unset, standby: unset }, []);
   return {
@@ -48,7 +57,10 @@ export function asDrill(state: ClusterState): ClusterState {
   };
 }
 
-/** They are forgotten, and stay paused: to drop one would drop its slot at the publisher. */
+/**
+ * Removes the subscriptions from the spec only, so that they stay paused in the databases. Dropping a
+ * subscription would drop its slot at the publisher.
+ */
 function withoutSubscriptions(declared: DeclaredSpec): DeclaredSpec {
   if (declared.databases === undefined) return declared;
   const databases = Object.entries(declared.databases).map(
@@ -57,7 +69,10 @@ function withoutSubscriptions(declared: DeclaredSpec): DeclaredSpec {
   return { ...declared, databases: Object.fromEntries(databases) };
 }
 
-/** The parts of a spec that a drill must not have, by their names. */
+/**
+ * Lists the names of the parts of a spec that would act on the live cluster, and that a drill must therefore
+ * not have.
+ */
 export function liveIn({ backups, postgres, declared }: ClusterSpec): readonly string[] {
   const subscribers = Object.entries(declared?.databases ?? {}).filter(
     ([, { subscriptions = {} }]) => Object.keys(subscriptions).length > 0,
@@ -75,7 +90,7 @@ function isSilenced({ cluster, primary, standby, members = {} }: ParameterLayers
   return cluster?.[name] === SILENCED[name] && others.every((layer) => layer?.[name] === undefined);
 }
 
-/** Refuses a command of any kind that would let a drill act on the living cluster. */
+/** Refuses a command of any kind that would let a drill act on the live cluster. */
 export function unlessLiveInDrill(before: ClusterState, applied: Applied): Applied {
   const { state } = applied;
   if (before.isDrill !== true || state === null) return applied;

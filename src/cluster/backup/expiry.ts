@@ -1,4 +1,7 @@
-/** The removal of old backups and WAL (`docs/backup-retention.md`): what hosts report, what the leader decides, and what the log records. */
+/**
+ * The types for the removal of old backups and WAL (`docs/backup-retention.md`): what the hosts report, what
+ * the leader decides, and what the Raft log records.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { OPERATIONS } from "../history/operation-table.ts";
@@ -6,71 +9,90 @@ import type { Operation } from "../state.ts";
 import type { Backup } from "./backup.ts";
 import type { BackupTool, BackupType } from "./backup-tool.ts";
 
-/** A running operation that reads backups or the archive, or changes which of them are needed. */
+/**
+ * Returns a running operation that reads backups or the archive, or that changes which backups are needed.
+ */
 export function readingOperation(operations: readonly Operation[]): Operation | undefined {
   return operations.find(({ kind, status }) => status === "running" && OPERATIONS[kind].readsBackups);
 }
 
-/** What a supervisor says before and after a removal. */
+/** A supervisor's report on its backup storage, which is requested before and after a removal. */
 export interface StorageReport {
-  /** Null: its host has no tool for backups. */
+  /** The host's backups. Null if the host has no backup tool. */
   readonly store: BackupStore | null;
-  /** What it does now that a removal must not disturb. Null: nothing. */
+  /** The work on this host that a removal must not disturb. Null if there is none. */
   readonly work: "restore" | "clone" | "backup" | null;
   readonly isRemoving: boolean;
-  /** By its control file. After a start it replays from `redoLsn`. Null: it has no data. */
+  /**
+   * Values from the control file of the member's data. After a start, PostgreSQL replays WAL from `redoLsn`.
+   * Null if the member does not have the cluster's data.
+   */
   readonly data: { readonly redoLsn: Lsn; readonly segmentBytes: number } | null;
 }
 
 export interface BackupStore {
   readonly tool: BackupTool["kind"];
-  /** Oldest first. */
+  /** The backups in the storage, oldest first. */
   readonly backups: readonly Backup[];
-  /** Absent: it is a repository, whose tool notices when it is not there. */
+  /**
+   * The location of the backup directory. Absent for a pgBackRest repository, because pgBackRest itself
+   * notices when its repository is missing.
+   */
   readonly place?: BackupPlace;
-  /** False: `wal-dir` is not set. */
+  /** Whether the host can remove old WAL. False if `wal-dir` is not set. */
   readonly removesWal: boolean;
-  /** A removal was interrupted, and files of its backups are left. */
+  /** True if a removal was interrupted, and files of its backups remain. */
   readonly hasLeftovers: boolean;
 }
 
-/** `backup-dir` without links, and where its file system is mounted. */
+/** The path of `backup-dir` with symbolic links resolved, and the mount point of its file system. */
 export interface BackupPlace {
   readonly directory: string;
   readonly mountPoint: string;
 }
 
-/** What a member adds to that. */
+/** A supervisor's `StorageReport`, to which the member has added readings of its clock. */
 export interface HostStorage extends StorageReport {
-  /** Its wall clock without recent jumps ahead (`decision/backup/steady-clock.ts`). */
+  /** The member's wall clock time, without recent forward jumps (`decision/backup/steady-clock.ts`). */
   readonly steadyMs: number;
-  /** For how long it has watched that clock. Absent: release 0.4.0 does not say. */
+  /**
+   * How long the member has been watching its wall clock for jumps. Absent if the member runs release 0.4.0.
+   */
   readonly watchedMs?: number;
 }
 
-/** Which WAL goes. */
+/** The boundary below which archived WAL is removed. */
 export interface WalCut {
-  /** Files at earlier positions than this one go. */
+  /** A WAL file name. The files at earlier positions than this file are removed. */
   readonly before: string;
-  /** Files of later timelines stay: a restore may begin one at an early position. */
+  /**
+   * The files of timelines after this one are retained, because a restore may start a new timeline at an
+   * early position.
+   */
   readonly timeline: TimelineId;
-  /** A file that `restore_command` has returned. A directory without it is not the archive. */
+  /**
+   * The name of a file that `restore_command` has returned. A directory that lacks this file is not the
+   * archive.
+   */
   readonly evidence: string;
 }
 
-/** One step on one host. `look-at-wal` removes nothing. */
+/** One step of a removal on one host. `look-at-wal` only checks for old WAL, and removes nothing. */
 export type RemovalStep =
   | { readonly kind: "remove-backups"; readonly names: readonly string[] }
   | { readonly kind: "look-at-wal" | "remove-wal"; readonly cut: WalCut };
 
 export interface StepResult {
-  /** Whether WAL from before the cut is there, after the step. */
+  /** Whether WAL from before the cut still exists after the step. */
   readonly hasOldWal?: boolean;
-  /** It has not begun, because other work came first, or has not ended yet. */
+  /** Set if the step has not started because other work came first, or if it has not finished yet. */
   readonly isPutOff?: true;
 }
 
-/** Why a backup stays. From `unproven` on, the retention alone would let it go. */
+/**
+ * The reasons why a backup is retained. With `unproven` and the reasons after it, the retention policy by
+ * itself would let the backup expire.
+ */
 export const KEEP_REASONS = [
   "window",
   "cover",
@@ -91,35 +113,40 @@ export interface JudgedBackup {
   readonly name: string;
   readonly type: BackupType;
   readonly endedAtMs: number;
-  /** Null: it goes. */
+  /** The reason why the backup is retained. Null if the backup is to be removed. */
   readonly stays: { readonly reason: KeepReason; readonly why: string } | null;
 }
 
-/** Something keeps what the retention would let go, or a removal has failed. */
+/**
+ * A problem of the retention. Either something prevents the removal of what has expired, or a removal has
+ * failed.
+ */
 export interface Hindrance {
-  /** A clause. */
+  /** The cause of the problem, as a clause that fits into a longer sentence. */
   readonly why: string;
-  /** A sentence. */
+  /** What the user can do about the problem, as a sentence. */
   readonly remedy: string;
 }
 
-/** What the leader tells of the retention. */
+/** The leader's report on the retention. */
 export interface ExpiryReport {
-  /** Oldest first. */
+  /** All backups with the decision on each, oldest first. */
   readonly backups: readonly JudgedBackup[];
-  /** The archive is kept from the position of this file on. Null: all of it is. */
+  /**
+   * The archive is retained from the position of this WAL file on. Null if the entire archive is retained.
+   */
   readonly walFrom: string | null;
-  /** There is WAL from before that. */
+  /** True if the archive still has WAL from before `walFrom`. */
   readonly hasOldWal: boolean;
   readonly holds: readonly Hindrance[];
   readonly failures: readonly Hindrance[];
-  /** Every host has listed its backups. */
+  /** True if every host has listed its backups. */
   readonly isComplete: boolean;
-  /** A removal runs now. */
+  /** True while a removal is running. */
   readonly isRunning: boolean;
 }
 
-/** The leader's warnings. */
+/** A warning of the leader about the retention. */
 export interface RetentionTrouble extends Hindrance {
   readonly code: "expiry-failed" | "expiry-held" | "wal-dir-unset";
 }

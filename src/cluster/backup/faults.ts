@@ -1,19 +1,25 @@
-/** What rehearsals have found wrong, and which backups that affects (`roadmap/0022-backups.md`). Pure. */
+/**
+ * Tracks the faults that restore tests have found, and derives which backups each fault affects
+ * (`roadmap/0022-backups.md`). All functions are pure.
+ */
 import type { ClusterState } from "../state.ts";
 import { type Backup, setsOf } from "./backup.ts";
 import type { Fault, JobRecord, Rehearsed } from "./job-records.ts";
 
 type Records = Pick<ClusterState, "jobs">;
 
-/** Their backups expire, and nobody takes them off the list then. */
+/**
+ * The limit for recorded faults. It is needed because nothing removes a fault from the list when its backup
+ * expires.
+ */
 const FAULTS_MAX = 100;
 
-/** No rehearsal of a newer backup has succeeded. */
+/** Checks whether a fault is still open, which means that no restore test of a newer backup has succeeded. */
 export function isOpen({ passedAtMs }: Fault): boolean {
   return passedAtMs === undefined;
 }
 
-/** The record of rehearsals after one more. */
+/** Returns the record of restore tests, updated with the result of one more test. */
 export function withRehearsed(
   { faults: before = [], ...record }: JobRecord,
   { fault: kind, ...about }: Rehearsed,
@@ -25,7 +31,8 @@ export function withRehearsed(
     ...before.filter((each) => each.backup !== about.backup || (kind !== undefined && kind !== each.kind)),
     ...(kind === undefined ? [] : [{ ...about, kind, ...run, ...had }]),
   ].map((each: Fault) => (isOpen(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each));
-  // It says since when the cluster's own data may be damaged.
+  // The oldest open `contents` fault is retained beyond the limit, because it shows since when the cluster's
+  // own data may be damaged.
   const first = faults.find((each) => isOpen(each) && each.kind === "contents");
   return {
     ...record,
@@ -34,32 +41,48 @@ export function withRehearsed(
   };
 }
 
-/** Oldest first. */
+/** Lists the open faults, oldest first. */
 export function openFaults({ jobs }: Records): readonly Fault[] {
   return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
 }
 
 /**
- * How far the data of a backup is trusted, the best first. `doubted`: damage was found in the cluster's own data, and may have begun at any
- * time since the last backup that passed. `suspected`: a fault without proof affects it. `damaged`: there is evidence.
+ * How far the data of a backup is trusted, from best to worst.
+ *
+ * - `doubted` means that damage was found in the cluster's own data, and may have started at any time since
+ *   the last backup that passed a restore test.
+ * - `suspected` means that an unproven fault affects the backup.
+ * - `damaged` means that there is evidence of damage in the backup.
  */
 export const TRUSTS = ["sound", "doubted", "suspected", "damaged"] as const;
 
 export type Trust = (typeof TRUSTS)[number];
 
+/** What restore tests and page checksums have shown about one backup. */
 export interface Standing {
   readonly backup: Backup;
-  /** A restore takes the best that fits, and a damaged one only on request. Lost WAL does not count: the target may lie before it. */
+  /**
+   * How far the backup's data is trusted. A restore uses the most trusted backup that fits, and a damaged one
+   * only on request. Lost WAL does not lower the trust, because the target of a restore may lie before the
+   * loss.
+   */
   readonly trust: Trust;
-  /** Nothing shows that a moment since its end cannot be restored from it. */
+  /** True unless there is evidence that some moment since the backup's end cannot be restored from it. */
   readonly isRestorable: boolean;
-  /** A clause: why it takes the place of no other backup, and no standby is cloned from it. Null: nothing speaks against it. */
+  /**
+   * A clause that says why this backup must not replace an older one in the retention, and why no standby is
+   * cloned from it. Null if nothing is known against the backup.
+   */
   readonly flaw: string | null;
-  /** The operation of the last rehearsal whose fault affects it. Null: there is none. */
+  /** The operation id of the last restore test whose fault affects this backup. Null if there is none. */
   readonly failedRehearsal: string | null;
 }
 
-/** What is known against each backup: for lists, restores, clones and the retention alike. @param backups oldest first. */
+/**
+ * Assesses each backup by the known faults. Lists, restores, clones and the retention all use this
+ * assessment.
+ * @param backups oldest first.
+ */
 export function standingsOf(state: Records, backups: readonly Backup[]): readonly Standing[] {
   const { faults = [], passedAtMs = 0 } = state.jobs?.rehearsal ?? {};
   const affected = faults.map((fault) => ({ fault, backups: new Set(affectedBy(fault, backups)) }));
@@ -86,7 +109,11 @@ export function standingsOf(state: Records, backups: readonly Backup[]): readonl
   });
 }
 
-/** A damaged file may be in any backup of its set, older backups need the same WAL, and later ones copy what is wrong in the cluster's own data. */
+/**
+ * Lists the backups that a fault affects. A damaged file may be in any backup of the tested backup's set.
+ * Missing WAL is also needed by all older backups. Damage in the cluster's own data is also copied into later
+ * backups.
+ */
 function affectedBy(fault: Fault, backups: readonly Backup[]): readonly Backup[] {
   const { kind, backup, backupAtMs, passedAtMs = Infinity } = fault;
   if (kind === "files") return setsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [];

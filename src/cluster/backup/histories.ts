@@ -1,6 +1,10 @@
 /**
- * Which history was the cluster's at a moment? A failover continues the history before it. A restore, or a loss that an operator accepts,
- * replaces it: the moments since the fork are then only on the old timeline (`roadmap/0020-restores.md`).
+ * Determines which timeline history was the cluster's at a given moment, and which timeline numbers are
+ * already used.
+ *
+ * A failover continues the history before it. A restore, or a data loss that an operator accepts, replaces
+ * the history. The moments since the two histories diverged then exist only on the old timeline
+ * (`roadmap/0020-restores.md`).
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
@@ -12,12 +16,19 @@ import type { Backup } from "./backup.ts";
 
 const REPLACED_MAX = 20;
 
-/** Before its promotion a primary is on the timeline at which it was appointed, whose ancestors are not recorded. Null: there is no data yet. */
+/**
+ * Returns the timeline history of an epoch's primary. Until its promotion, the primary is on the timeline on
+ * which it was chosen, and that timeline's ancestors are not recorded.
+ * @returns null if the cluster has no data yet.
+ */
 export function historyOf({ lineage, appointedAt }: Reign): Lineage | null {
   return lineage ?? (appointedAt === null ? null : { timeline: appointedAt.timeline, ancestors: [] });
 }
 
-/** The list after an appointment that replaces the history of `ended`. */
+/**
+ * Returns the list of replaced histories after the choice of a successor has replaced the history of the
+ * epoch `ended`.
+ */
 export function withReplaced(
   { replacedHistories = [] }: ClusterState,
   ended: Reign,
@@ -28,7 +39,10 @@ export function withReplaced(
   return [...replacedHistories.slice(1 - REPLACED_MAX), { ...history, untilMs }];
 }
 
-/** The list after a site has given way without a handover. */
+/**
+ * Returns the list of replaced histories after this site has abandoned its history for the other site's,
+ * without a site switchover.
+ */
 export function withGivenUp(state: ClusterState, ended: Reign, untilMs: number): readonly ReplacedHistory[] {
   const history = historyOf(ended);
   const { replacedHistories = [] } = state;
@@ -38,10 +52,14 @@ export function withGivenUp(state: ClusterState, ended: Reign, untilMs: number):
 }
 
 /**
- * Two sites that write at once number their timelines alike. So up to this number the archive of the one that gave way may have its own
- * files under the names of the other's, and no backup of such a timeline leads to a later one. Null: it has given up nothing.
+ * Returns the highest timeline number that this site had used when it abandoned its history for the other
+ * site's, or null if it never did.
  *
- * @param before only what was given up before this timeline counts.
+ * Two sites that both accept writes give their timelines the same numbers. So up to the returned number, this
+ * site's archive may have its own files under the names of the other site's files. No backup of such a
+ * timeline can be recovered to a later timeline.
+ *
+ * @param before limits the result to histories that were abandoned before this timeline.
  */
 export function givenUpTimeline(
   { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
@@ -50,7 +68,10 @@ export function givenUpTimeline(
   return replacedHistories.findLast(({ givenUpTo = before }) => givenUpTo < before)?.givenUpTo ?? null;
 }
 
-/** The backups whose recovery reads no file of a timeline up to `givenUp`. */
+/**
+ * Returns the backups whose recovery reads no file of the given timeline or of an earlier one. If no timeline
+ * is given, all backups are returned.
+ */
 export function laterThan(
   givenUp: TimelineId | null | undefined,
   backups: readonly Backup[],
@@ -58,7 +79,10 @@ export function laterThan(
   return givenUp == null ? backups : backups.filter(({ startWal }) => timelineOfWal(startWal) > givenUp);
 }
 
-/** The history that had this moment. Null: the present one. */
+/**
+ * Returns the replaced history that was the cluster's at the time `atMs`.
+ * @returns null if that time belongs to the current history.
+ */
 export function replacedHistoryAt(
   { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
   atMs: number,
@@ -66,7 +90,10 @@ export function replacedHistoryAt(
   return replacedHistories.find(({ untilMs }) => atMs < untilMs) ?? null;
 }
 
-/** The parents of a timeline of the present history, or of a replaced one. Null: none are recorded. */
+/**
+ * Returns the ancestors of a timeline of the current history or of a replaced history.
+ * @returns null if no ancestors are recorded.
+ */
 export function recordedAncestors(
   { reign, replacedHistories = [] }: Pick<ClusterState, "reign" | "replacedHistories">,
   timeline: TimelineId,
@@ -79,7 +106,7 @@ export function recordedAncestors(
   return null;
 }
 
-/** The highest number that a primary of this cluster has taken for its timeline, or is about to take. */
+/** Returns the highest timeline number that a primary of this cluster has used, or is about to use. */
 export function highestTimeline({ reign, replacedHistories = [] }: ClusterState): TimelineId {
   const { takenTimeline: taken = 0, appointedAt, lineage } = reign ?? {};
   const present = lineage?.timeline ?? Math.max(appointedAt?.timeline ?? 0, taken) + 1;
@@ -90,7 +117,11 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
   ) as TimelineId;
 }
 
-/** The part of the next reign, whose primary may never have heard of the timelines that others began, here or at the source. */
+/**
+ * Returns the `takenTimeline` of the next epoch. Its primary may not know of timelines that other primaries
+ * have started, in this cluster or at a standby cluster's source. The field is set only from feature level 7
+ * on, and only if it is above the timeline of the successor's position `at`.
+ */
 export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
   const followed = state.following?.history.timeline ?? 0;
   const takenTimeline = mayLeaveGap(state)
@@ -99,7 +130,10 @@ export function takenAtAppointment(state: ClusterState, at: Position | null): Pi
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
 }
 
-/** For a reign that loses `appointedAt`: `highestTimeline` still counts its promotion, which nobody has recorded. */
+/**
+ * Returns the `takenTimeline` for an epoch whose `appointedAt` is being cleared. With it, `highestTimeline`
+ * still allows for that epoch's promotion, which nobody has recorded.
+ */
 export function takenWithoutPosition(
   { featureLevel }: ClusterState,
   { lineage, appointedAt, takenTimeline }: Reign,
@@ -108,13 +142,20 @@ export function takenWithoutPosition(
   return { takenTimeline: Math.max(appointedAt.timeline, takenTimeline ?? 0) as TimelineId };
 }
 
-/** The archive gets a file for a skipped number only from a primary that archives alone, and can ask it first (`agent/backup/timeline-gaps.ts`). */
+/**
+ * Checks whether skipping a timeline number could leave a gap in the archive. A placeholder file for a
+ * skipped number is archived only if the primary is the only member that archives, and can first query the
+ * archive through `restore_command` (`agent/backup/timeline-gaps.ts`).
+ */
 function mayLeaveGap({ spec }: ClusterState): boolean {
   const mode = spec.postgres?.parameters?.cluster?.["archive_mode"]?.toLowerCase() ?? "off";
   return mode === "always" || (!/^(off|false|no|0)$/.test(mode) && restoreCommandOf(spec) === "");
 }
 
-/** As `highestTimeline`, without a promotion that nobody has seen. An archive that refuses a number says so, and a gap is silent. */
+/**
+ * Works like `highestTimeline`, but ignores a promotion that nobody has seen. Reusing a number is the smaller
+ * risk, because an archive that refuses a file reports an error, whereas a gap goes unnoticed.
+ */
 function highestSeen(state: ClusterState): TimelineId {
   const { reign } = state;
   return highestTimeline({
@@ -123,7 +164,10 @@ function highestSeen(state: ClusterState): TimelineId {
   });
 }
 
-/** Of a promotion: the archive may have files of these numbers, so the new timeline takes none of them. */
+/**
+ * Returns the timeline number up to which a promotion must skip. The archive may have files with these
+ * numbers, so the new timeline must use none of them.
+ */
 export function timelinesToSkip(state: ClusterState, reign: Reign): Pick<Reign, "takenTimeline"> {
   const takenTimeline = reign.takenTimeline ?? givenUpTimeline(state);
   return takenTimeline !== null && takenTimeline > (reign.appointedAt?.timeline ?? 0)
@@ -131,7 +175,10 @@ export function timelinesToSkip(state: ClusterState, reign: Reign): Pick<Reign, 
     : {};
 }
 
-/** Whether all WAL up to this position is part of the history. Where its ancestors are not recorded, an earlier timeline may be one. */
+/**
+ * Checks whether all WAL up to a position is part of a timeline history. If the history's ancestors are not
+ * recorded, every earlier timeline is assumed to be an ancestor.
+ */
 export function isOnHistory({ timeline, lsn }: Position, history: Lineage): boolean {
   if (timeline === history.timeline) return true;
   if (history.ancestors.length === 0) return timeline < history.timeline;

@@ -1,48 +1,73 @@
 /**
- * What became of backups and rehearsals, and how far their schedules have got (`roadmap/0022-backups.md`). Operations are soon pushed out
- * of their list, so the last results are kept here.
+ * The cluster state's records of backups and restore tests: their last results, and the progress of their
+ * schedules (`roadmap/0022-backups.md`). The results are stored here because operations are soon dropped from
+ * their own list.
  */
 import type { OperationLine } from "../history/operation-lines.ts";
 import type { BackupType, NotedStanza } from "./backup-tool.ts";
 
+/** The kinds of scheduled work. `rehearsal` is the stored spelling for a restore test. */
 export const JOBS = ["backup", "rehearsal"] as const;
 
-/** The author of the operations that a schedule begins. No member or token has such a name. */
+/** The author of the operations that a schedule starts. No member or token can have this name. */
 export const SCHEDULE = "the schedule";
 
-/** Each is also a kind of operation. */
+/** A kind of scheduled work. Each job is also a kind of operation. */
 export type Job = (typeof JOBS)[number];
 
 export type JobRecords = Readonly<Partial<Record<Job, JobRecord>>>;
 
 export interface JobRecord {
-  /** When its schedule was last changed. Earlier times are not made up. Absent: it has none. */
+  /**
+   * The time at which the job's schedule was last changed. Scheduled times before it are not made up for.
+   * Absent if the job has no schedule.
+   */
   readonly sinceMs?: number;
-  /** The last run that the schedule began. */
+  /** The last run that the schedule started. */
   readonly turn?: Turn;
   readonly succeeded?: JobResult;
-  /** Absent: none has failed since the last success. */
+  /** The last failure. Absent if no run has failed since the last success. */
   readonly failed?: JobResult;
-  /** A restore, a recovery or the promotion of a site has come since the last backup began. The list has the operations that began before it, and do not count. */
+  /**
+   * Set if a restore, a recovery or the promotion of a site has happened since the last backup started, so
+   * that a new backup is needed. The list holds the ids of the operations that started before that event,
+   * whose backups do not meet the need.
+   */
   readonly outdatedBut?: readonly string[];
   /**
-   * It runs even without a schedule. A backup: no earlier one leads to the present, and it goes with `outdatedBut`. A rehearsal: the
-   * cluster's first backup has had none.
+   * Set if a run is pending even without a schedule. A backup is pending if no earlier backup can be
+   * recovered to the present, and then `outdatedBut` is set too. A restore test is pending if the cluster's
+   * first backup has not been tested.
    */
   readonly isOwed?: true;
-  /** With `isOwed` of a backup: the site was promoted. Absent: the major has changed. Since feature level 7. */
+  /**
+   * Set if a backup is pending (`isOwed`) because the site was promoted. If absent, a pending backup is due
+   * to a change of the major version. The field exists since feature level 7.
+   */
   readonly isOwedToPromotion?: true;
-  /** Of backups, oldest first, up to a limit. Absent: no member has seen a stanza since feature level 7. */
+  /**
+   * The most recent pgBackRest stanzas, oldest first. Only the record of backups has this field. Absent if no
+   * member has seen a stanza since feature level 7.
+   */
   readonly stanzas?: readonly NotedStanza[];
-  /** Of backups: the hash of the `archive_command` that was set when the cluster reached feature level 7. */
+  /**
+   * The hash of the `archive_command` that was set when the cluster reached feature level 7. Only the record
+   * of backups has this field.
+   */
   readonly inheritedArchive?: string;
-  /** Of rehearsals, oldest first. */
+  /**
+   * The faults that restore tests have found, oldest first. Only the record of restore tests has this field.
+   */
   readonly faults?: readonly Fault[];
-  /** The end of the newest backup that has passed a rehearsal. */
+  /** The end time of the newest backup that has passed a restore test. */
   readonly passedAtMs?: number;
 }
 
-/** Why a run is due. `first`: there is no backup, or none was ever rehearsed. `gap`, `tablespace`, `rehearsal`: the newest backup cannot be recovered to the present. */
+/**
+ * The reason why a run is due. `first` means that there is no backup, or that no backup was ever tested.
+ * `gap`, `tablespace` and `rehearsal` (a failed restore test) mean that the newest backup cannot be recovered
+ * to the present.
+ */
 export type Cause =
   | "schedule"
   | "first"
@@ -53,28 +78,37 @@ export type Cause =
   | "tablespace"
   | "rehearsal";
 
-/** A run as the leader proposes it. */
+/** A run of a job, as the leader proposes it. */
 export interface DueRun {
-  /** One more than the last turn's. `apply` accepts each number once, so two leaders cannot begin the same run. */
+  /**
+   * The number of the last run plus one. `apply` accepts each number once, so two leaders cannot start the
+   * same run.
+   */
   readonly number: number;
-  /** All times of the schedule up to this one are served by it. */
+  /** This run covers all scheduled times up to this time. */
   readonly servesMs: number;
   readonly cause: Cause;
-  /** Of a backup. */
+  /** The type of a backup. Absent for a restore test. */
   readonly type?: BackupType;
-  /** From 1. */
+  /** The number of the attempt, counted from 1. */
   readonly attempt: number;
-  /** The WAL file that the archive lacks. It and the next two go on from turn to turn, so that each is acted on once. */
+  /**
+   * The WAL file that the archive lacks, if a gap has caused a run. This field, `tablespaceMark` and
+   * `rehearsalId` are carried over from run to run, so that each cause is acted on only once.
+   */
   readonly gap?: string;
-  /** Of the tablespaces for which it is due, as in `CheckStatus`. */
+  /** The fingerprint of the tablespaces for which a backup was due, as in `CheckStatus`. */
   readonly tablespaceMark?: string;
-  /** The rehearsal that has failed. */
+  /** The operation id of the failed restore test for which a backup was due. */
   readonly rehearsalId?: string;
 }
 
+/** A run that the leader has started, with its operation. */
 export interface Turn extends DueRun {
   readonly operationId: string;
-  /** Absent: it runs, has succeeded, or was cancelled. */
+  /**
+   * When and on which member the run failed. Absent if it is still running, has succeeded, or was cancelled.
+   */
   readonly failure?: { readonly atMs: number; readonly member: string };
 }
 
@@ -87,36 +121,52 @@ export interface JobResult {
   readonly line: OperationLine;
 }
 
-/** Where a rehearsal failed: in the backup's `files`, in the `wal` after it, or in the `contents` of the recovered data. */
+/**
+ * Where a restore test found a fault: in the backup's `files`, in the `wal` after the backup, or in the
+ * `contents` of the recovered data.
+ */
 export type FaultKind = "files" | "wal" | "contents";
 
-/** What a rehearsal says of its backup. Without a fault it has succeeded. */
+/** What a restore test has shown about its backup. The test has succeeded if `fault` is absent. */
 export interface Rehearsed {
   readonly backup: string;
-  /** When that ended. */
+  /** The time at which the tested backup finished. */
   readonly backupAtMs: number;
   readonly fault?: FaultKind;
-  /** The fault rests on evidence. Absent: release 0.4.0 may have taken a busy store or a wrong query for one. Since feature level 7. */
+  /**
+   * Set if the fault rests on evidence. If absent, release 0.4.0 may have mistaken busy storage or a wrong
+   * query for a fault. The field exists since feature level 7.
+   */
   readonly isProven?: true;
 }
 
-/** It stands until a rehearsal of that backup succeeds. */
+/**
+ * A fault that a restore test has found. It stays recorded until a restore test of the same backup succeeds.
+ */
 export interface Fault extends Omit<Rehearsed, "fault"> {
   readonly kind: FaultKind;
   readonly operationId: string;
   readonly atMs: number;
-  /** The backup had passed before, so damaged contents come from later WAL. */
+  /**
+   * Set if the backup had passed a restore test before, so that damaged contents must come from later WAL.
+   */
   readonly hadPassed?: true;
-  /** The end of the first newer backup that has passed. Absent: none has, and the fault is open. */
+  /**
+   * The end time of the first newer backup that has passed a restore test. Absent if none has passed, in
+   * which case the fault is open.
+   */
   readonly passedAtMs?: number;
 }
 
 const FIRST_RETRY_MS = 10_000;
 const RETRY_MS_MAX = 24 * 3_600_000;
-/** A rehearsal that fails again and again has found something. */
+/** The limit for attempts of one restore test. A test that fails repeatedly has found a real problem. */
 const REHEARSAL_ATTEMPTS_MAX = 3;
 
-/** Ever more rarely: an attempt may copy for hours before it fails. Infinite: there is none. */
+/**
+ * Returns the time at which a failed run is retried, or `Infinity` if there is no retry. The intervals grow,
+ * because an attempt may copy for hours before it fails.
+ */
 export function retryAtMs(job: Job, { turn }: JobRecord): number {
   if (turn?.failure === undefined || (job === "rehearsal" && turn.attempt >= REHEARSAL_ATTEMPTS_MAX))
     return Infinity;

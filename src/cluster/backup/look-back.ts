@@ -1,6 +1,8 @@
 /**
- * The two steps that bring a table back while the cluster goes on: a search of the WAL for the mistake, and a copy of the data from just
- * before it (`roadmap/0020-restores.md`). A host does one of them at a time, in the way of a restore test.
+ * The types for the two steps that recover a table while the cluster keeps running: a search of the WAL for
+ * the mistake, and a temporary copy of the data from just before the mistake (`roadmap/0020-restores.md`). A
+ * host runs one search or copy at a time, in the same way as a restore test. In messages, `look-back` stands
+ * for either step.
  */
 import type { Lineage } from "../state.ts";
 import type { RehearsalReport } from "./rehearsal.ts";
@@ -9,15 +11,21 @@ import type { RestoreRequest } from "./restore.ts";
 export interface SearchRequest {
   readonly restoreCommand: string;
   readonly history: Lineage;
-  /** The search reads nothing before this file, in which the oldest backup begins. Null: there is no backup. */
+  /**
+   * The WAL file in which the oldest backup starts. The search reads nothing before this file. Null if there
+   * is no backup.
+   */
   readonly oldestWal: string | null;
   readonly sinceMs: number;
   readonly untilMs: number;
-  /** A transaction that deletes or updates fewer rows is not listed. */
+  /** A transaction that deletes or updates fewer rows than this is not listed. */
   readonly minRows: number;
 }
 
-/** One kind of change that a committed transaction has made. `api/backup/look-back-documents.ts` describes the fields. */
+/**
+ * One kind of change that a committed transaction has made. `api/backup/look-back-documents.ts` describes the
+ * fields.
+ */
 export interface FoundChange {
   readonly at: string;
   readonly kind: "drop-database" | "drop" | "truncate" | "rewrite" | "delete" | "update";
@@ -30,25 +38,37 @@ export interface FoundChange {
 }
 
 export interface CopyRequest extends RestoreRequest {
-  /** The size of the backup. 0: guacamole does not know this backup. */
+  /** The size of the backup, or 0 if guacamole does not know this backup. */
   readonly bytes: number;
-  /** The time limit, which counts from the end of the recovery. */
+  /** How long the copy stays open, counted from the end of its recovery. */
   readonly forMs: number;
-  /** The name or the OID of the database that is to come back, or has the table. */
+  /** The name or the OID of the database that is to be recovered, or that contains the table. */
   readonly database: string;
-  /** A name, or `FoundChange.relations` with commas between them. Null: no table is named. */
+  /**
+   * The name of the table to recover, or the numbers in `FoundChange.relations` separated by commas. Null if
+   * no table is named.
+   */
   readonly table: string | null;
-  /** The addresses of the cluster's servers. The primary's comes first. */
+  /** The addresses of the cluster's servers, with the primary's address first. */
   readonly addresses: readonly string[];
 }
 
-/** What a member's supervisor says of its last search or copy. Every `viewer` reads the message, and only an `admin` the last two fields. */
+/**
+ * A supervisor's report on its last search or temporary copy. Every `viewer` may read the message, but only
+ * an `admin` may read `instructions` and `found`.
+ */
 export interface LookBackReport extends Pick<RehearsalReport, "operationId" | "phase" | "message"> {
-  /** The recovery target of a copy. Absent: it is a search. */
+  /** The recovery target of a temporary copy. Absent for a search. */
   readonly target?: string;
-  /** While a copy is open, these lines say how to reach it, and how to bring the data back. */
+  /**
+   * While a copy is open, these lines explain how to connect to it, and how to load its data back into the
+   * cluster.
+   */
   readonly instructions?: string[];
-  /** A search that has succeeded has the changes, and sentences about what it has not read or listed. */
+  /**
+   * The result of a successful search: the changes, and sentences about what the search has not read or
+   * listed.
+   */
   readonly found?: { readonly changes: FoundChange[]; readonly notes: string[] };
 }
 

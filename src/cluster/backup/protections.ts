@@ -1,5 +1,7 @@
 /**
- * Which protections of the data a change of the spec ends (`roadmap/0022-backups.md`).
+ * Determines which protections of the data a change of the spec turns off (`roadmap/0022-backups.md`). A
+ * protection is archiving, `restore_command`, the schedule of backups or of restore tests, the retention, or
+ * the backup keys.
  *
  * `apply()` records the result, so these rules may change only with the feature level.
  */
@@ -15,7 +17,7 @@ import { isArchiveModeOn } from "./archive-setting.ts";
 
 type Cluster = Pick<ClusterState, "spec" | "members">;
 
-/** The protections that the cluster has, and would not have with this spec. */
+/** Lists the protections that the cluster has, and would lose with `spec`. */
 export function endedProtections(before: Cluster, spec: ClusterSpec): readonly Protection[] {
   return PROTECTIONS.filter((protection) =>
     protection === "archive"
@@ -32,20 +34,21 @@ const IS_SET: Readonly<Record<Exclude<Protection, "archive">, (spec: ClusterSpec
   "backup-keys": ({ backups }) => (backups?.publicKeys ?? []).length > 0,
 };
 
-/** Whether the spec alone gives this protection, whichever member is primary. */
+/** Checks whether the spec by itself provides a protection, whichever member is the primary. */
 export function hasProtection(cluster: Cluster, protection: Protection): boolean {
   if (protection !== "archive") return IS_SET[protection](cluster.spec);
   return archivingOf(cluster).every(({ parts }) => parts.every((part) => part === true));
 }
 
-/** The names of the members on which the spec turns archiving off. */
+/** Lists the names of the members on which the spec turns archiving off. */
 export function withArchivingOff(cluster: Cluster): readonly string[] {
   return archivingOf(cluster).flatMap(({ name, parts }) => (parts.includes(false) ? [name] : []));
 }
 
 /**
- * The names of the members that would archive as primary, and would not with this spec. A server's own files may have the parts that the
- * spec does not name, so one part, or a `restore_command`, is taken as a sign of an archive.
+ * Lists the names of the members that would archive as the primary with the current spec, but not with
+ * `spec`. A server's own configuration files may set the archiving parameters that the spec does not name. So
+ * one such parameter in the spec, or a `restore_command`, is taken as evidence of an archive.
  */
 export function endingArchivers(before: Cluster, spec: ClusterSpec): readonly string[] {
   const after = archivingOf({ members: before.members, spec });
@@ -57,7 +60,11 @@ export function endingArchivers(before: Cluster, spec: ClusterSpec): readonly st
   });
 }
 
-/** For each member with data, as primary: whether `archive_mode` is on, and whether something archives. Undefined: the spec is silent. */
+/**
+ * Returns the two conditions of archiving for each member with data, assuming that it is the primary: whether
+ * `archive_mode` is on, and whether a command or library archives. A condition is undefined if the spec does
+ * not set its parameter.
+ */
 function archivingOf({ spec, members }: Cluster) {
   return members
     .filter(({ kind }) => kind === "data")
@@ -70,7 +77,10 @@ function archivingOf({ spec, members }: Cluster) {
     });
 }
 
-/** The usual ways to switch a command off: nothing, a comment, `exit 0`, a program without effect that is all that runs, or `/dev/null`. */
+/**
+ * Match the usual forms of a command that was switched off: an empty text, a comment, `exit 0`, a program
+ * without effect that is all that runs, or a copy to `/dev/null`.
+ */
 const IDLE_COMMANDS = [
   /^(?:$|#)/,
   /^exit(?:\s+0)?\s*(?:$|[;#])/,
@@ -78,12 +88,18 @@ const IDLE_COMMANDS = [
   /^(?:cp|cat)\s+["']?%p["']?[\s>]+\/dev\/null$/,
 ];
 
-/** Whether an `archive_command` or a `restore_command` is only there to switch it off. */
+/**
+ * Checks whether an `archive_command` or a `restore_command` is a no-op, which only serves to switch the
+ * feature off.
+ */
 export function doesNothing(command: string): boolean {
   return IDLE_COMMANDS.some((pattern) => pattern.test(command.trim()));
 }
 
-/** Records the protections that a command has ended, whichever kind it is of, and forgets those that are back. */
+/**
+ * Records the protections that a command of any kind has turned off, and drops the records of protections
+ * that are on again.
+ */
 export function withProtectionsRecorded(
   before: ClusterState | null,
   command: Command,
@@ -91,7 +107,7 @@ export function withProtectionsRecorded(
 ): Applied {
   const { state } = applied;
   if (before === null || state === null || state.featureLevel < 7) return applied;
-  // It is meant to have none.
+  // A drill is meant to have no protections.
   if (state.isDrill === true) return applied;
   if (state.spec === before.spec && state.members.length === before.members.length) return applied;
   const present = PROTECTIONS.filter((each) => hasProtection(state, each));

@@ -1,4 +1,7 @@
-/** A test restore: a backup is recovered to a fresh restore point, checked, and removed (`roadmap/0022-backups.md`). */
+/**
+ * The request and the report of a restore test, which messages call `rehearsal`. A backup is recovered up to
+ * a new restore point, and the copy is checked and then removed (`roadmap/0022-backups.md`).
+ */
 import type { Position } from "../../base/lsn.ts";
 import type { RehearsalCheck } from "./backups-spec.ts";
 import type { FaultKind } from "./job-records.ts";
@@ -15,32 +18,44 @@ export interface RehearsalRequest
   };
   readonly source: RestoreRequest["source"];
   readonly restoreCommand: string;
-  /** No other restore point has its name. It lies before that position, up to which the archive has all WAL. */
+  /**
+   * The restore point that is the recovery target. No other restore point has its name. It lies before the
+   * given position, and the archive has all WAL up to that position.
+   */
   readonly point: Position & { readonly name: string };
   readonly checks: readonly RehearsalCheck[];
 }
 
-/** What a member is asked about a rehearsal. */
+/** A request to a member to start a restore test, or to report on its last one. */
 export type RehearsalQuestion =
   | { readonly kind: "begin-rehearsal"; readonly rehearsal: RehearsalRequest }
   | { readonly kind: "describe-rehearsal" };
 
-/** The last two are phases of the work in `look-back.ts`. */
+/**
+ * The phases of the work on a copy. `open` and `searching` occur only in the temporary copies and searches of
+ * `look-back.ts`.
+ */
 type WorkPhase = "copying" | "verifying" | "recovering" | "checking" | "open" | "searching";
 
-/** What a member's supervisor says of its last rehearsal. Every `viewer` reads it, so it has no rows and no error texts of queries. */
+/**
+ * A supervisor's report on its last restore test. Every `viewer` may read the report, so it contains no rows
+ * and no error texts of queries.
+ */
 export interface RehearsalReport {
   readonly operationId: string;
   readonly backup: string;
-  /** When that ended. */
+  /** The time at which the tested backup finished. */
   readonly backupAtMs: number;
   readonly point: Position;
-  /** The last two come when the copy is gone. */
+  /** The phases `succeeded` and `failed` are reported only after the copy has been removed. */
   readonly phase: WorkPhase | "removing" | "succeeded" | "failed";
-  /** The progress, or the result. */
+  /** The progress or the result, as a text for people. */
   readonly message: string;
-  /** Absent: it has not failed, or for a reason that says nothing of the backup. */
+  /**
+   * Where the test found a fault. Absent if the test has not failed, or has failed for a reason that says
+   * nothing about the backup.
+   */
   readonly fault?: FaultKind;
-  /** As in `Rehearsed`. A supervisor of 0.4.0 never says it. */
+  /** Set if the fault rests on evidence, as in `Rehearsed`. A supervisor of release 0.4.0 never sets it. */
   readonly isProven?: true;
 }

@@ -1,4 +1,7 @@
-/** Chooses the history and the backup for the target of a restore (`roadmap/0020-restores.md`). Pure. */
+/**
+ * Chooses the timeline history and the backup for the target of a restore (`roadmap/0020-restores.md`). All
+ * functions are pure.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { ClusterState, Lineage } from "../state.ts";
@@ -7,13 +10,16 @@ import type { Backup } from "./backup.ts";
 import { givenUpTimeline, highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
 import { RESTORED_LOSS, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
 
-/** A target that was read. */
+/** A restore target together with its parsed time or LSN. */
 export interface Aim extends RestoreTarget {
   readonly atMs?: number;
   readonly lsn?: Lsn;
 }
 
-/** The expectation without the end of the archive. @param named the operator's timeline, which is not questioned. */
+/**
+ * Returns what the cluster expects of a restore to a target, except for how far the WAL must reach.
+ * @param named the timeline that the operator has chosen, which is used without any check.
+ */
 export function expectationOf(
   state: ClusterState,
   { atMs }: Aim,
@@ -22,7 +28,7 @@ export function expectationOf(
   const present = state.reign === null ? null : historyOf(state.reign);
   const replaced = atMs === undefined ? null : replacedHistoryAt(state, atMs);
   const found = named === null ? (replaced ?? present) : historyNamed(state, present, named);
-  // The failover history also has the restores from before feature level 6.
+  // The failover history is searched because it also lists the restores from before feature level 6.
   const restore = state.failovers?.find(
     (each) => named === null && each.loss === RESTORED_LOSS && each.atMs > (atMs ?? Infinity),
   );
@@ -42,7 +48,8 @@ function historyNamed(
   present: Lineage | null,
   timeline: TimelineId,
 ): Lineage {
-  // Of two timelines with one number, the archive has the one that this site wrote.
+  // Abandoned histories are searched first. If two timelines have the same number, the archive has the one
+  // that this site wrote.
   const givenUp = replacedHistories.filter(({ givenUpTo }) => givenUpTo !== undefined);
   for (const history of [...givenUp, ...(present === null ? [] : [present]), ...replacedHistories]) {
     if (history.timeline === timeline) return history;
@@ -53,11 +60,12 @@ function historyNamed(
 }
 
 /**
- * The newest backup of the history that ended before the target. Nobody knows when a restore point was made: for a name it is the oldest
- * one after which the archive has no gap. Null: none fits.
+ * Chooses the newest backup on `history` that finished before the target. The time of a named restore point
+ * is unknown, so for such a target the oldest backup after which the archive has no gap is chosen.
  *
  * @param backups oldest first.
- * @param fromWal as in `ArchiveStatus`.
+ * @param fromWal the file from which the archive has no gap, as in `ArchiveStatus`.
+ * @returns null if no backup fits.
  */
 export function chooseBackup(
   backups: readonly Backup[],

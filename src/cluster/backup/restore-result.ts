@@ -1,4 +1,7 @@
-/** Compares a recovery with its request. PostgreSQL reports success in all the cases that are found here (`roadmap/0020-restores.md`). */
+/**
+ * Compares the result of a recovery with its request. PostgreSQL reports success in all the cases that are
+ * detected here (`roadmap/0020-restores.md`).
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, LSN_ZERO } from "../../base/lsn.ts";
 import type { Ancestor } from "../failover/timelines.ts";
@@ -6,26 +9,38 @@ import { timelineOfWal } from "./archive.ts";
 import { isOnHistory } from "./histories.ts";
 import type { RestoreExpectation } from "./restore.ts";
 
-/** Evidence from the backup, from the recovering server's log, and from the history file that it wrote. */
+/**
+ * The evidence about a recovery. It comes from the backup, from the recovering server's log, and from the
+ * timeline history file that this server wrote.
+ */
 export interface RecoveryResult {
-  /** The WAL file in which the backup begins. */
+  /** The WAL file in which the backup starts. */
   readonly backupWal: string;
   readonly backupTimeline: TimelineId;
-  /** Each commit that the backup has without replay is older than this. */
+  /** Every commit that the backup contains without any replay is older than this time. */
   readonly backupAtMs: number;
-  /** The file that came from the archive last, and the one with the highest name. Null: none came. */
+  /**
+   * The WAL file that was fetched from the archive last. `highestWal` is the fetched file with the highest
+   * name. Both are null if no file was fetched.
+   */
   readonly endWal: string | null;
   readonly highestWal: string | null;
-  /** The last commit that was replayed, and the one before which recovery stopped. Null: there was none. */
+  /**
+   * The time of the last commit that was replayed. `nextCommitMs` is the time of the commit before which the
+   * recovery stopped. Each is null if there was no such commit.
+   */
   readonly lastCommitMs: number | null;
   readonly nextCommitMs: number | null;
-  /** False: the WAL ended first. */
+  /** False if the WAL ended before the target. */
   readonly hasReachedTarget: boolean;
-  /** Of the new timeline. The last one ends where recovery did. */
+  /** The ancestors of the new timeline. The last ancestor ends where the recovery ended. */
   readonly ancestors: readonly Ancestor[];
 }
 
-/** Why the data is not of the moment or the history that was asked for. No option accepts that. Null: it is. */
+/**
+ * Returns why the recovered data is not of the requested moment or timeline history, or null if it is. No
+ * option lets an operator accept such data.
+ */
 export function whyWrong(expected: RestoreExpectation, result: RecoveryResult): string | null {
   const { atMs, replacedAtMs } = expected;
   const { lastCommitMs, nextCommitMs, backupAtMs } = result;
@@ -46,7 +61,8 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
     );
   if (isOther)
     return `the archive has another server's history file for timeline ${history.timeline}. Move the files of that timeline out of the archive`;
-  // Where a timeline's first file is missing, PostgreSQL reads on in its parent's.
+  // The timeline is taken from the last fetched file. If the first file of a timeline is missing, PostgreSQL
+  // continues to read the parent timeline's files.
   const timeline = result.endWal === null ? result.backupTimeline : timelineOfWal(result.endWal);
   const position = { timeline, lsn: end.endLsn };
   return isOnHistory(position, history)
@@ -54,7 +70,10 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
     : `recovery ended at ${formatPosition(position)}, past the point where timeline ${history.timeline} branched off. The archive lacks the first WAL file after that timeline switch`;
 }
 
-/** What recovery did not reach. To PostgreSQL a `restore_command` that fails is the end of the archive. Null: it reached all. */
+/**
+ * Returns why the recovery ended too early, or null if it reached everything that was expected. PostgreSQL
+ * treats a failing `restore_command` as the end of the archive.
+ */
 export function whyShort(
   { lastWal, endLsn, isEndUnknown }: RestoreExpectation,
   result: RecoveryResult,
@@ -64,7 +83,8 @@ export function whyShort(
   if (!hasReachedTarget) return `${got}, and the target was not reached`;
   if (typeof lastWal === "string" && backupWal <= lastWal && (highestWal ?? "") < lastWal)
     return `${got}, but the archive has all WAL up to ${lastWal}`;
-  // A file that is returned may be damaged, and members may have more than the archive.
+  // The replayed position is compared too, because a returned file may be damaged, and members may have more
+  // WAL than the archive.
   const replayedLsn = result.ancestors.at(-1)?.endLsn ?? LSN_ZERO;
   if (endLsn !== undefined && replayedLsn < endLsn)
     return `${got}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;

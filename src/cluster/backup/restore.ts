@@ -1,4 +1,7 @@
-/** A restore of PostgreSQL's data to an earlier time, while the group of members goes on. */
+/**
+ * The requests and reports of a restore, which returns PostgreSQL's data to an earlier time while the Raft
+ * group keeps running.
+ */
 
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
@@ -6,143 +9,200 @@ import type { Parameters } from "../parameters/parameters.ts";
 import type { Lineage } from "../state.ts";
 import type { BackupTool } from "./backup-tool.ts";
 
-/** The loss that the failover history records for a restore. Released members have written these words. */
+/**
+ * The text with which the failover history records the data loss of a restore. It must not change, because
+ * released versions have stored it.
+ */
 export const RESTORED_LOSS = "the data was restored to an earlier time";
 
-/** Where recovery ends. `latest`: with the last WAL that the archive has. */
+/** The point at which a recovery ends. `latest` means the end of the WAL in the archive. */
 export interface RestoreTarget {
   readonly kind: "latest" | "time" | "lsn" | "name";
-  /** As PostgreSQL reads it in `recovery_target_…`; empty for `latest`. */
+  /** The value as PostgreSQL reads it in `recovery_target_…`. Empty for `latest`. */
   readonly value: string;
 }
 
-/** What the cluster knows of the result. A member of 0.3.0 says none of it, and nobody does for a restore by hand. */
+/**
+ * What the cluster expects of the result of a restore. All fields are absent in a request from a member of
+ * release 0.3.0, and for a restore by hand.
+ */
 export interface RestoreExpectation {
-  /** Of the cluster's PostgreSQL. Absent: that of the member's data counts. */
+  /**
+   * The system identifier of the cluster's PostgreSQL. If absent, the identifier of the member's data is
+   * used.
+   */
   readonly systemIdentifier?: string;
-  /** No primary could say where the cluster's WAL ends. */
+  /** Set if no primary could report where the cluster's WAL ends. */
   readonly isEndUnknown?: true;
-  /** The timeline to follow. Absent: the newest that the archive has. */
+  /** The timeline history to follow. If absent, the recovery follows the newest timeline in the archive. */
   readonly history?: Lineage;
-  /** The new timeline gets a higher number than this. */
+  /** The highest timeline number that is already used. The new timeline gets a higher number. */
   readonly takenTimeline?: TimelineId;
-  /** No backup of a timeline up to this one leads to the history (`histories.ts`). Absent: any may. */
+  /**
+   * No backup of a timeline up to this number can be recovered into `history` (`histories.ts`). If absent,
+   * there is no such limit.
+   */
   readonly givenUpTimeline?: TimelineId;
-  /** The target, if it is a time. */
+  /** The recovery target, if it is a time. */
   readonly atMs?: number;
-  /** The first restore after that time: no later commit is of the target's history. Absent: there was none. */
+  /**
+   * The time of the first restore after the target time. No later commit belongs to the target's history.
+   * Absent if there was no such restore.
+   */
   readonly replacedAtMs?: number;
-  /** Recovery must get as far as this WAL file. Null: nobody knows how far it should get. Absent: the target says it. */
+  /**
+   * The WAL file that the recovery must reach. Null if nobody knows how far the recovery should get. Absent
+   * if the target determines that.
+   */
   readonly lastWal?: string | null;
-  /** Recovery must get as far as this position, which a member has. Absent: none is known. */
+  /**
+   * The position that the recovery must reach, because a member has the WAL up to it. Absent if no such
+   * position is known.
+   */
   readonly endLsn?: Lsn;
-  /** An earlier or unknown end will do. */
+  /** Set if the operator accepts a recovery that ends early, or whose proper end is unknown. */
   readonly acceptsShorter?: true;
 }
 
 export interface RestoreRequest extends RestoreExpectation {
   readonly target: RestoreTarget;
-  /** A base backup that `pg_basebackup` made, or a command that brings one to `%p`. */
+  /**
+   * The directory of a backup that `pg_basebackup` took, or a command that restores a backup's files into
+   * `%p`.
+   */
   readonly source: { readonly kind: "directory" | "command"; readonly value: string };
   readonly restoreCommand: string;
-  /** The copy is not compared with the backup's manifest. */
+  /** Set if the copy is not to be verified against the backup's manifest. */
   readonly skipsVerify?: true;
-  /** Absent: it is no operation, as below feature level 6. */
+  /**
+   * The id of the restore's operation. Absent if the restore is not recorded as an operation, as is the case
+   * below feature level 6.
+   */
   readonly operationId?: string;
-  /** The backup's name, on a host that belongs to no cluster. After the copy, the restore waits for a `LonePlan`. */
+  /**
+   * The backup's name, if the host belongs to no cluster (`guacamole recover from-backup`). After copying the
+   * backup, the restore waits for a `LonePlan`.
+   */
   readonly loneBackup?: string;
 }
 
-/** What the cluster state in a backup, and the operator, say of its recovery. */
+/**
+ * The plan for recovering a backup on a host that belongs to no cluster. It comes from the cluster state in
+ * the backup, and from the operator.
+ */
 export interface LonePlan {
-  /** The host's. It may be able to list the archive. */
+  /** The host's backup tool, which may be able to list the archive. */
   readonly tool: BackupTool;
   readonly restoreCommand: string;
   readonly parameters: Parameters;
   readonly systemIdentifier: string;
   readonly takenTimeline: TimelineId;
-  /** The one to follow. Absent: the newest of the archive. */
+  /** The timeline to follow. If absent, the recovery follows the newest timeline in the archive. */
   readonly timeline?: TimelineId;
+  /** The time at which the cluster state in the backup was saved. */
   readonly stateAtMs: number;
-  /** A server may still archive, so the archive has no end to reach. */
+  /**
+   * Set for a disaster recovery drill. The live cluster may still be archiving, so the archive has no fixed
+   * end that the recovery must reach.
+   */
   readonly isDrill?: true;
 }
 
-/** The result of such a recovery. */
+/** The result of a recovery on a host that belongs to no cluster. */
 export interface LoneFindings {
   readonly stateAtMs: number;
   readonly history: Lineage;
   readonly endLsn: Lsn;
-  /** One clause for each timeline of which the archive has more than this history. */
+  /**
+   * One clause for each timeline that continues in the archive beyond the point where `history` branches off.
+   */
   readonly forks: readonly string[];
-  /** A WAL file that the archive got during the recovery. Absent: none was seen. */
+  /** A WAL file that was added to the archive during the recovery. Absent if none was seen. */
   readonly newWal?: string;
-  /** Only `restore_command` could be asked where the archive ends. */
+  /**
+   * Set if the archive could not be listed, so that its end could be found only through `restore_command`.
+   */
   readonly isUnlisted?: true;
 }
 
-/** What a member is asked about a restore. */
+/** A request to a member about a restore. */
 export type RestoreQuestion =
-  /** Recovers a backup beside the data. */
+  /** Recovers a backup into a directory beside the member's data. */
   | { readonly kind: "begin-restore"; readonly restore: RestoreRequest }
-  /** `withOutput`: the answer goes to an `admin`, who may read the keys in commands. */
+  /**
+   * Asks for the report on the restore. `withOutput` is set if the answer goes to an `admin`, who may read
+   * the keys that a command's output can contain.
+   */
   | { readonly kind: "describe-restore"; readonly withOutput?: true }
   /**
-   * The recovered data takes the place of this standby's, which pledges for `epoch` first. Without any, it is about the data that is in
-   * place, if that is unknown: `doubt` says why the cluster thinks so. `takenTimeline`: as in `RestoreExpectation`. `isGivenUp`: an operator
-   * has given up the data in place.
+   * Replaces this standby's data with the recovered data, after the standby has pledged for `epoch`. If there
+   * is no recovered data, the request adopts the data that is already in the data directory, provided that
+   * this data is unknown to the cluster.
+   *
+   * `doubt` says why the cluster regards that data as unknown. `isGivenUp` is set if an operator has agreed
+   * to discard that data. `takenTimeline` has the same meaning as in `RestoreExpectation`.
    */
   | {
       readonly kind: "adopt-restored";
       readonly epoch: Epoch;
       readonly doubt?: string;
-      /** Of the data that the doubt is about. */
+      /** The id of the data to which `doubt` refers. */
       readonly dataId?: string;
       readonly clusterId?: ClusterId;
       readonly isGivenUp?: true;
       readonly takenTimeline?: TimelineId;
     }
-  /** Removes the data from before, and what was recovered and not used. */
+  /** Removes the data from before the restore, and any recovered data that was not used. */
   | { readonly kind: "forget-restore" };
 
-/** What a member's supervisor says of a restore. */
+/** A supervisor's report on a restore. */
 export interface RestoreReport {
   /**
-   * `ready`: it was recovered, and lies beside the member's data. `moving`, `in-place`: the member has it, and the cluster not yet.
-   * `adopted`: the cluster has it.
+   * In `ready`, the backup is recovered and lies beside the member's data. In `moving` and `in-place`, it is
+   * becoming or has become the member's data, but is not yet the cluster's. In `adopted`, it is the cluster's
+   * data.
    */
   readonly phase: "copying" | "recovering" | "ready" | "moving" | "in-place" | "adopted" | "failed";
-  /** Null: somebody restored the data by hand. */
+  /** The recovery target. Null if somebody restored the data by hand. */
   readonly target: RestoreTarget | null;
-  /** Where recovery ended, in PostgreSQL's words. */
+  /** Where the recovery ended, as PostgreSQL's log describes it. */
   readonly reached: string | null;
-  /** Where the recovered data ends. */
+  /** The WAL position at which the recovered data ends. */
   readonly position: Position | null;
-  /** Why it failed. */
+  /** The reason why the restore failed. */
   readonly problem: string | null;
-  /** The data that the member had before is still there: its directory. */
+  /** The directory that still holds the member's data from before the restore. Null if there is none. */
   readonly keptIn: string | null;
-  /** Somebody put the data in the place of this member's: what shows that, as a clause. Absent: guacamole restored it. */
+  /**
+   * A clause with the evidence that somebody has replaced this member's data by hand. Absent if guacamole
+   * restored the data.
+   */
   readonly foundBy?: string;
-  /** As in the request. */
+  /** The operation id from the request. */
   readonly operationId?: string;
-  /** The backup's directory. Absent: a command or a person brought it. */
+  /** The backup's directory. Absent if a command or a person provided the backup. */
   readonly backup?: string;
-  /** The timeline that recovery follows. Absent: the newest, and the result is not compared with the request. */
+  /**
+   * The timeline that the recovery follows. If absent, the recovery follows the newest timeline, and its
+   * result is not compared with the request.
+   */
   readonly timeline?: TimelineId;
-  /** What recovery did not reach, which the operator has accepted. */
+  /** What the recovery did not reach, which the operator has accepted. */
   readonly missing?: string;
-  /** How far it is, while it copies or recovers. */
+  /** The progress of the copying or the recovery, as a text. */
   readonly progress?: string;
-  /** What the command printed that failed. */
+  /** The output of the command that failed. */
   readonly output?: string;
-  /** The copy of the backup, while it is not in place: its directory. */
+  /** The directory that holds the copy of the backup, until the copy becomes the member's data. */
   readonly copyIn?: string;
-  /** Of a request with `loneBackup`. `found`: once it is recovered. */
+  /** Set for a request with `loneBackup`. `found` is added once the backup is recovered. */
   readonly lone?: { readonly backup: string; readonly found?: LoneFindings };
 }
 
-/** Restored data that somebody put in the place of a member's. It stays until an operator decides (F7). */
+/**
+ * Restored data with which somebody has replaced a member's data by hand. It stays untouched until an
+ * operator decides (F7).
+ */
 export type FoundRestore = Pick<RestoreReport, "phase" | "reached" | "problem"> & {
   readonly foundBy: string;
 };

@@ -1,17 +1,20 @@
-/** A session of the console that was signed out before its end. */
+/** A console session that was signed out before it expired. */
 export interface SignedOut {
   readonly id: string;
-  /** The caller behind it. */
+  /** The id of the caller that the session belongs to. */
   readonly by: string;
-  /** By the wall clock. From then on its tickets are refused anyway. */
+  /** When the session expires, by the wall clock. From then on its tickets are refused anyway. */
   readonly endsAtMs: number;
 }
 
 export const SIGNED_OUT_MAX = 1_000;
-/** So that one caller cannot fill the list. */
+/** The limit for each caller, so that one caller cannot fill the list. */
 export const SIGNED_OUT_PER_CALLER_MAX = 100;
 
-/** The list with one more session. Only those that have ended make room: any other would work again. Null: it is full. */
+/**
+ * Returns the list with the session added, or null if the list or the caller's share of it is full. Only
+ * expired sessions are dropped, because any other session would become valid again.
+ */
 export function withSignedOut(
   list: readonly SignedOut[],
   session: SignedOut,

@@ -1,4 +1,7 @@
-/** Operators' settings for failovers, pauses, and accepted losses. */
+/**
+ * Applies the commands with which operators change the spec, pause and resume automatic failover, and accept
+ * a loss of data.
+ */
 
 import type { Generation } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -28,7 +31,7 @@ import { beginFailover } from "./failover-history.ts";
 
 const PAUSES_MAX = 20;
 
-/** The next generation of the spec. */
+/** Replaces the spec with its next generation, unless another change came first. */
 export function changeSpec(state: ClusterState, command: Command, change: ChangeOf<"change-spec">): Applied {
   if (change.generation !== state.generation) return refuse(state, "stale-generation");
   const generation = (state.generation + 1) as Generation;
@@ -55,7 +58,10 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
   );
 }
 
-/** Another placement forgets the returns so far, and calls off one that has not begun. */
+/**
+ * Returns the state for a new spec. If the placement has changed, the record of earlier failbacks is removed,
+ * and a failback that has not started yet is cancelled.
+ */
 function withReturnsUnder(state: ClusterState, spec: ClusterSpec): ClusterState {
   const { zoneReturn, ...rest } = state;
   if (zoneReturn === undefined || isSameJson(state.spec.placement, spec.placement)) return state;
@@ -64,7 +70,7 @@ function withReturnsUnder(state: ClusterState, spec: ClusterSpec): ClusterState 
     : rest;
 }
 
-/** The spec after a change. */
+/** Returns the spec that results from a change. */
 function specAfter(
   { spec: present }: ClusterState,
   { spec, keepsDeclared, declares }: ChangeOf<"change-spec">,
@@ -79,7 +85,7 @@ function specAfter(
 
 const KEYS_TOLD = 20;
 
-/** The paths of the changed values. */
+/** Lists the paths of the changed values for the event, up to a limit, and counts the rest. */
 function changedKeys(
   before: ClusterSpec,
   after: ClusterSpec,
@@ -91,7 +97,10 @@ function changedKeys(
   };
 }
 
-/** A lease from before the change keeps its duration, so whoever relies on its end must wait for that. */
+/**
+ * Returns the epoch's state for a new spec. If the spec shortens the lease, the longer duration is recorded:
+ * a lease from before the change keeps its duration, and a failover must wait that long.
+ */
 function reignUnder(state: ClusterState, spec: ClusterSpec): Reign | null {
   const { reign } = state;
   const longestMs = longestLeaseMs(state);
@@ -99,7 +108,7 @@ function reignUnder(state: ClusterState, spec: ClusterSpec): Reign | null {
   return { ...reign, leaseMsMax: longestMs };
 }
 
-/** From here on no failover happens automatically. */
+/** Pauses automatic failover, for the given reason. */
 export function pause(state: ClusterState, command: Command, change: ChangeOf<"pause">): Applied {
   const pauses = state.pauses ?? [];
   if (pauses.some(({ reason }) => reason === change.reason) || pauses.length >= PAUSES_MAX)
@@ -111,7 +120,7 @@ export function pause(state: ClusterState, command: Command, change: ChangeOf<"p
   );
 }
 
-/** Withdraws one reason, or all. */
+/** Removes the pause with the given reason, or all pauses if the reason is null. */
 export function resume(state: ClusterState, command: Command, change: ChangeOf<"resume">): Applied {
   const pauses = state.pauses ?? [];
   const kept = pauses.filter(({ reason }) => change.reason !== null && reason !== change.reason);
@@ -123,8 +132,8 @@ export function resume(state: ClusterState, command: Command, change: ChangeOf<"
 }
 
 /**
- * An operator accepts a loss. This also fences the epoch, if it is not fenced yet. The leader then checks what the member has before it
- * appoints it.
+ * Records that an operator accepts a loss of data in order to promote a member. This also fences the epoch,
+ * if it is not fenced yet. The leader still checks the member's WAL position before it appoints that member.
  */
 export function acceptLoss(state: ClusterState, command: Command, change: ChangeOf<"accept-loss">): Applied {
   const { reign } = state;
@@ -162,7 +171,10 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
   );
 }
 
-/** Whether the accepted loss still applies to this member: it has at least what was shown, and the time is not over. */
+/**
+ * Checks whether the accepted loss applies to this candidate: it is the member that was named, it has at
+ * least the WAL that the operator was shown, and the acceptance has not expired.
+ */
 export function isLossAccepted(
   { acceptedLoss, reign }: ClusterState,
   candidate: { readonly memberId: AcceptedLoss["memberId"]; readonly position: AcceptedLoss["position"] },

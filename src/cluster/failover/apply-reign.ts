@@ -1,4 +1,14 @@
-/** Changes of the primary and its synchronous standbys: an epoch is fenced, its successor appointed, its cohort changed. */
+/**
+ * Applies the commands that change the primary and its synchronous standbys (`roadmap/0002-failover.md`).
+ *
+ * A failover takes three of them: `fence` starts to end an epoch, `appoint` starts the next epoch with its
+ * primary, and `recordLineage` records the promotion. Each command names the epoch on which it was decided,
+ * and is refused if that is no longer the current one. So each epoch is given out once, to one primary (F2).
+ *
+ * The synchronous standbys change in two steps: `changeCohort` announces the new set, and `settleCohort`
+ * confirms it. In between, and after an appointment, commits may have been acknowledged under several rules.
+ * The state retains each of those rules, because a failover needs enough pledges under all of them (F1).
+ */
 
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
@@ -20,7 +30,10 @@ import { endSwitchover } from "./apply-switchover.ts";
 import { beginFailover, recordOf, tellAppointment, tellPhase, tellShortReplay } from "./failover-history.ts";
 import { followingEpoch } from "./following-epoch.ts";
 
-/** From here on the epoch is ending, and standbys acknowledge nothing more in it. */
+/**
+ * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
+ * more commits of this epoch.
+ */
 export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): Applied {
   const reign = state.reign;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
@@ -39,7 +52,7 @@ export function fence(state: ClusterState, command: Command, change: ChangeOf<"f
   );
 }
 
-/** Appoints the next primary, with a new epoch. The previous epoch must be fenced. */
+/** Appoints the next primary, in a new epoch. The previous epoch must be fenced. */
 export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): Applied {
   const previous = state.reign;
   const { following = null, link } = state;
@@ -61,7 +74,9 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     ...(previous?.renumbered ?? []),
     ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
   ];
-  // A primary that goes on has acknowledged commits since the position at which it began, so to have that position is not enough.
+  // Inherited rules are normally flagged `isOfBefore`, so that a member with the WAL up to the appointment
+  // satisfies them. A primary that keeps running into the new epoch has acknowledged commits beyond that
+  // position, so its rules are inherited without the flag.
   const inherit = continues === undefined ? rulesOfBefore : rulesOf;
   const reign: Reign = {
     epoch,
@@ -71,7 +86,8 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     reason: change.reason,
     cohort: change.cohort,
     pendingCohort: null,
-    // No rule of this cluster covers the source's commits, so the next primary must have all that this one begins with.
+    // When a standby cluster is promoted, none of its rules covers the commits of the remote primary. So a
+    // rule is added that requires the next primary to have all WAL that this one starts with.
     inheritedRules:
       previous !== null
         ? inherit(previous)
@@ -116,15 +132,19 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   );
 }
 
-/** The lost commits may be changes that a publisher counts as delivered. */
+/**
+ * Pauses the subscriptions after an accepted loss, because the lost commits may include changes that a
+ * publisher considers delivered.
+ */
 function pauseAtLoss(state: ClusterState, epoch: Epoch, atMs: number): Pick<ClusterState, "restorePause"> {
   const pause = beginPause(state.spec.declared, epoch, atMs);
   if (state.acceptedLoss?.isRestored === true) return { restorePause: pause };
-  // Subscriptions that a major upgrade has paused cannot be resumed, and only its reason says so.
+  // Subscriptions that a major upgrade has paused cannot be resumed. Only the reason of that pause shows
+  // this, so the pause must not be replaced.
   const isOfUpgrade =
     state.restorePause?.reason === "major-upgrade" && state.restorePause.declared.length > 0;
   if (state.featureLevel < 7 || isOfUpgrade) return {};
-  // The new primary may not have dropped the slots of the pause before.
+  // The slots of the previous pause are carried over, because the new primary may not have dropped them.
   const { slots, atMs: earlierMs = atMs, slotsSinceMs = earlierMs } = state.restorePause ?? {};
   return { restorePause: { ...pause, reason: "accepted-loss", ...(slots && { slots, slotsSinceMs }) } };
 }
@@ -134,7 +154,7 @@ function rulesOfBefore(reign: Reign): readonly Cohort[] {
   return rules.map((rule) => ({ ...rule, isOfBefore: true }));
 }
 
-/** The primary is out of recovery, on this timeline. */
+/** Records that the primary has left recovery, with its new timeline and that timeline's history. */
 export function recordLineage(
   state: ClusterState,
   command: Command,
@@ -143,14 +163,16 @@ export function recordLineage(
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
-  // The first look at a new primary may come before its first record.
+  // The timeline's fingerprint may arrive in a later command, because the first check of a new primary can
+  // precede its first WAL record.
   if (change.mark !== undefined && reign.lineage?.timeline === change.timeline)
     return accept(withOwnMark(state, change));
   if (reign.lineage !== null) return refuse(state, "stale-epoch");
   const { epoch, sinceFenceMs = null } = change;
   const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
   const lineage = { timeline: change.timeline, ancestors: change.ancestors };
-  // With an accepted loss, the promotion may have ended at damage before the position of the appointment.
+  // After an accepted loss, the promotion may have stopped at damaged WAL before the position of the
+  // appointment. So `doubtedLsn` is derived again, from where the new timeline really starts.
   const { doubtedLsn: _doubtedLsn, ...undoubted } = reign;
   const promoted = { ...undoubted, ...doubtUpTo(reign, lineage.ancestors.at(-1)?.endLsn), lineage };
   return accept(
@@ -166,7 +188,10 @@ export function recordLineage(
   );
 }
 
-/** The primary may start again from this clean end, unless it has written beyond it. */
+/**
+ * Allows the primary to start again from its clean shutdown at `fromLsn`, without a new epoch. This is
+ * refused if the primary is known to have written WAL beyond that position.
+ */
 export function allowResume(
   state: ClusterState,
   command: Command,
@@ -182,7 +207,7 @@ export function allowResume(
   return accept({ ...state, reign: { ...reign, resume } });
 }
 
-/** The primary runs again after its clean end. */
+/** Records that the primary runs again after its clean shutdown. */
 export function recordResumed(
   state: ClusterState,
   command: Command,
@@ -196,7 +221,10 @@ export function recordResumed(
   );
 }
 
-/** A fence is no reason to refuse it: the successor has to replay this WAL. */
+/**
+ * Records that WAL segments before `lsn` have vanished from the primary, so that standbys may have received
+ * zeros instead. This is accepted in a fenced epoch too, because the successor has to replay that WAL.
+ */
 export function doubtWal(
   state: ClusterState,
   _command: Command,
@@ -207,13 +235,16 @@ export function doubtWal(
   return accept({ ...state, reign: { ...reign, doubtedLsn: lsn } });
 }
 
-/** Other standbys may still have the zeros ahead of their replay, unless the new history leaves that WAL behind. */
+/**
+ * Carries `doubtedLsn` over to the new history, because other standbys may still have zeros ahead of their
+ * replay. It is dropped if the new history diverges before that position.
+ */
 function doubtUpTo(reign: Reign | null, forkLsn = 0): Pick<Reign, "doubtedLsn"> {
   const doubtedLsn = reign?.doubtedLsn;
   return doubtedLsn !== undefined && doubtedLsn <= forkLsn ? { doubtedLsn } : {};
 }
 
-/** Adds the progress of a failover to its record. */
+/** Adds a phase that a failover has reached to its record in the history. */
 export function recordPhase(
   state: ClusterState,
   command: Command,
@@ -224,7 +255,10 @@ export function recordPhase(
   return accept(tellPhase(state, command, change));
 }
 
-/** Announces another cohort. Until it is settled, standbys of both may have acknowledged commits. */
+/**
+ * Announces a new set of synchronous standbys. Until the change is settled, standbys of both the old and the
+ * new set may acknowledge commits.
+ */
 export function changeCohort(
   state: ClusterState,
   command: Command,
@@ -233,7 +267,8 @@ export function changeCohort(
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
-  // An announced cohort that is replaced may have been used, so it counts until the next one is settled.
+  // A pending set that is replaced may already have acknowledged commits, so it remains a rule until the next
+  // set is settled.
   const { pendingCohort } = reign;
   const inheritedRules =
     pendingCohort === null ? reign.inheritedRules : [...reign.inheritedRules, pendingCohort];
@@ -250,7 +285,10 @@ function nextNumber(reign: Reign): Pick<Reign, "cohortNumber"> {
   return { cohortNumber: newestCohort(reign).number + 1 };
 }
 
-/** The announced cohort is in effect, and has everything that was acknowledged before. */
+/**
+ * Records that the announced synchronous standbys are in effect, and have every commit that was acknowledged
+ * earlier. The earlier rules are dropped.
+ */
 export function settleCohort(
   state: ClusterState,
   command: Command,
@@ -260,7 +298,8 @@ export function settleCohort(
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
   if (!isSameCohort(reign.pendingCohort ?? reign.cohort, change.cohort)) return refuse(state, "stale-epoch");
-  // An equal cohort may have been announced since, and the observation was of the earlier one.
+  // An equal set may have been announced since this command was decided. The observation behind the command
+  // was then about the earlier announcement, and does not settle the new one.
   if (change.number !== undefined && change.number !== newestCohort(reign).number)
     return refuse(state, "stale-epoch");
   return accept(
@@ -269,7 +308,7 @@ export function settleCohort(
   );
 }
 
-/** The same standbys in any order, and the same k. */
+/** Checks whether both have the same standbys, in any order, the same `k`, and the same `isLeased`. */
 export function isSameCohort(a: Cohort, b: Cohort): boolean {
   const isSameSize = a.standbyIds.length === b.standbyIds.length;
   return (
@@ -280,7 +319,7 @@ export function isSameCohort(a: Cohort, b: Cohort): boolean {
   );
 }
 
-/** A cohort in the form of events. */
+/** Returns the fields that describe the synchronous standbys in an event. */
 export function cohortFields(state: ClusterState, { standbyIds, k, isLeased = false }: Cohort): CohortFields {
   const names = standbyIds.map((id) => memberName(state, id)).sort();
   return { standbys: names.join(", "), k, isLeased };

@@ -1,4 +1,7 @@
-/** Scheduled switchovers: created, cancelled by an operator, or given up by the leader. `begin-switchover` carries them out. */
+/**
+ * Applies the commands of a switchover: scheduling one, cancelling the schedule, starting the switchover, and
+ * aborting it. A scheduled switchover is carried out by `begin-switchover`, like any other.
+ */
 
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -9,7 +12,10 @@ import { beginOperation, closeOperation, isRunning, logOperation } from "../hist
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
 import { BY_PREFERRED_ZONE, withReturn } from "./placement.ts";
 
-/** One schedule at a time. Its conditions are checked at its time; here only impossible ones are refused. */
+/**
+ * Schedules a switchover. Only one can be scheduled at a time. Its conditions are checked when it is due, so
+ * only impossible requests are refused now.
+ */
 export function scheduleSwitchover(
   state: ClusterState,
   command: Command,
@@ -37,7 +43,10 @@ export function scheduleSwitchover(
   );
 }
 
-/** The record counts the return before it begins, so no leader tries again at once, however it ends. */
+/**
+ * Schedules an immediate failback to the preferred zone. The failback is recorded before it starts, so that
+ * no leader retries it immediately, whatever its outcome.
+ */
 export function planReturn(state: ClusterState, command: Command, change: ChangeOf<"plan-return">): Applied {
   const { scheduleId, primaryId, targetId, generation, lastId } = change;
   if (generation !== state.generation) return refuse(state, "stale-generation");
@@ -52,7 +61,10 @@ export function planReturn(state: ClusterState, command: Command, change: Change
   return { ...planned, state: { ...planned.state, zoneReturn } };
 }
 
-/** Removes the schedule, and the primary stays. If the switchover was not possible, it is recorded as a failed operation. */
+/**
+ * Removes the scheduled switchover, so that the primary stays. If the change has a reason, the switchover was
+ * impossible, and is recorded as a failed operation.
+ */
 export function cancelSwitchover(
   state: ClusterState,
   command: Command,
@@ -104,12 +116,15 @@ function namesOf(
   };
 }
 
-/** The id of the switchover that a stop or a restart begins in this epoch. */
+/** Returns the id of the switchover that a stop or a restart operation starts in this epoch. */
 export function ownSwitchoverId(operationId: string, epoch: Epoch): string {
   return `${operationId}-switchover-${epoch}`;
 }
 
-/** A switchover that a stop or a restart begins inherits that operation's claims. */
+/**
+ * Describes a switchover for the check against conflicting operations. A switchover that a stop or a restart
+ * starts is part of that operation, and inherits its claims.
+ */
 export function wantedSwitchover(id: string, targetId: MemberId): Wanted {
   return {
     kind: "switchover",
@@ -119,7 +134,7 @@ export function wantedSwitchover(id: string, targetId: MemberId): Wanted {
   };
 }
 
-/** From here on the primary shuts down cleanly, for the target to take over. */
+/** Starts a switchover. The primary then shuts down cleanly, so that the target can be promoted. */
 export function beginSwitchover(
   state: ClusterState,
   proposed: Command,
@@ -127,7 +142,8 @@ export function beginSwitchover(
 ): Applied {
   const { reign } = state;
   const scheduled = change.scheduleId === undefined ? null : (state.scheduledSwitchover ?? null);
-  // Any leader may propose it: the first command removes the schedule.
+  // Several leaders may propose the same scheduled switchover. The first command removes the schedule, so the
+  // others are refused.
   if (change.scheduleId !== undefined && scheduled?.id !== change.scheduleId)
     return refuse(state, "not-scheduled");
   const command = scheduled === null ? proposed : { ...proposed, by: scheduled.by };
@@ -143,14 +159,17 @@ export function beginSwitchover(
     line: line("switchover.begun", { from, to: target.name }),
   });
   if (!begun.ok) return begun.error;
-  // If the promotion of the primary is not recorded yet, it would count as still being promoted.
+  // Until its promotion is recorded, the primary would be treated as still being promoted, so a switchover
+  // cannot start yet.
   if (reign.lineage === null) return refuse(state, "stale-epoch");
   if (target.id === reign.primaryId || target.kind !== "data") return refuse(state, "member-unsuitable");
   if (target.isLeaving) return refuse(state, "member-leaving");
   if (target.stopped !== undefined) return refuse(state, "member-stopped");
-  // Only standbys of the cohort are sure to have everything. A target that is about to leave it would not be chosen.
+  // Only synchronous standbys are sure to have every commit. The target must be in the pending set too,
+  // because a standby that is about to leave the set would not be chosen.
   const rules = reign.pendingCohort === null ? [reign.cohort] : [reign.cohort, reign.pendingCohort];
-  // Under a lease no standby acknowledges. The primary stops first, and whoever has its last checkpoint has everything.
+  // Under a lease no standby acknowledges commits, so any target qualifies: the primary stops first, and a
+  // standby that has its shutdown checkpoint has every commit.
   const mayFollow = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(target.id));
   if (!mayFollow && change.isOutside !== true) return refuse(state, "member-unsuitable");
   const { operationId, epoch, targetId, interrupts } = change;
@@ -166,7 +185,9 @@ export function beginSwitchover(
   );
 }
 
-/** The primary stays, or the best standby takes over. */
+/**
+ * Aborts the switchover. The primary stays, or, if the epoch is fenced already, the best standby is promoted.
+ */
 export function abortSwitchover(
   state: ClusterState,
   command: Command,
@@ -175,7 +196,9 @@ export function abortSwitchover(
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   const isOfUpgrade = state.upgrade?.operationId === change.operationId;
-  // Files may be linked by then. An upgrade that was cancelled before the fence has none, and its primary may never stop.
+  // After the fence, a major upgrade may have linked data files, so it cannot be aborted this way. An upgrade
+  // that was cancelled before the fence has linked none, and must be abortable, because its primary may never
+  // stop.
   const mayBeLinked = state.upgrade?.phase !== "stopping" && state.reign?.fence != null;
   if (isOfUpgrade && mayBeLinked) return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
@@ -185,7 +208,10 @@ export function abortSwitchover(
   );
 }
 
-/** After the appointment a switchover is only an operation that waits until the new primary accepts writes. */
+/**
+ * Removes the switchover from the state at an appointment. If the target was appointed, the operation
+ * continues until the new primary accepts writes. If another member was appointed, the operation fails.
+ */
 export function endSwitchover(state: ClusterState, command: Command, appointedId: MemberId): ClusterState {
   const { switchover } = state;
   if (switchover === null) return state;

@@ -1,28 +1,29 @@
+/** Declares the calls to a member's host that concern failovers and switchovers. */
 import { parseMemberName } from "../../base/ids.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { Fork } from "./fork.ts";
 import type { ServerUsers, UnloggedTables } from "./price-facts.ts";
 
-/** WAL that a former primary wrote after its successor's history had started. */
+/** Lists a former primary's diverged WAL, which it wrote and its successor never received. */
 export const LIST_FORKS = hostCall({
   method: "list-forks",
-  // Reading WAL of some minutes takes seconds.
+  // Reading some minutes' worth of WAL takes seconds.
   deadlineMs: 8_000,
   request: nothing,
   answer: trusted<readonly Fork[]>,
   answerField: "forks",
 });
 
-/** The unlogged tables on a member's PostgreSQL. */
+/** Lists the unlogged tables on a member's PostgreSQL. */
 export const UNLOGGED_TABLES = hostCall({
   method: "unlogged-tables",
-  // Short, because a command waits for its price.
+  // The deadline is short, because a user's command waits for the impact that is computed from the answer.
   deadlineMs: 2_500,
   request: nothing,
   answer: trusted<UnloggedTables>,
 });
 
-/** The sessions and slots on a member's PostgreSQL. */
+/** Counts the sessions and lists the replication slots on a member's PostgreSQL. */
 export const LIST_USERS = hostCall({
   method: "server-users",
   deadlineMs: 2_000,
@@ -30,10 +31,13 @@ export const LIST_USERS = hostCall({
   answer: trusted<ServerUsers>,
 });
 
-/** Runs the hook `before-switchover` on the primary's host. The answer says why it refuses; null: it agrees. */
+/**
+ * Runs the hook `before-switchover` on the primary's host. The answer is the reason why the hook refuses, or
+ * null if it agrees.
+ */
 export const BEFORE_SWITCHOVER = hostCall({
   method: "before-switchover",
-  // Longer than a hook may take, shorter than the API's client waits.
+  // The deadline is longer than a hook may take, and shorter than the API's client waits.
   deadlineMs: 25_000,
   request: (sent) => {
     const { to } = trusted<{ readonly to: unknown }>(sent);

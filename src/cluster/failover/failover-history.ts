@@ -1,4 +1,7 @@
-/** The history of all changes of the primary: each record starts with the fence, and each phase adds to it. */
+/**
+ * Maintains the history of changes of the primary in the cluster state. Each record starts with the fence,
+ * and each later phase adds to it.
+ */
 import { formatLsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -13,7 +16,7 @@ import {
 
 const FAILOVERS_MAX = 50;
 
-/** Starts the record of the epoch that is ending. */
+/** Adds a record to the history for the epoch that is being fenced. */
 export function beginFailover(
   state: ClusterState,
   command: Command,
@@ -46,7 +49,7 @@ function kindOf(state: ClusterState, command: Command): FailoverRecord["kind"] {
   return command.by === "leader" ? "automatic" : "manual";
 }
 
-/** Adds the appointed successor. `appointed` is the state after the appointment. */
+/** Adds the appointed successor to the failover's record. `appointed` is the state after the appointment. */
 export function tellAppointment(
   appointed: ClusterState,
   command: Command,
@@ -70,7 +73,10 @@ export function tellAppointment(
   return withRecord(appointed, told);
 }
 
-/** The epoch has reached this phase. A phase that is there already stays unchanged. */
+/**
+ * Adds a phase to the record of the failover that started the given epoch. A phase that is recorded already
+ * stays unchanged.
+ */
 export function tellPhase(
   state: ClusterState,
   command: Command,
@@ -87,8 +93,9 @@ export function tellPhase(
 }
 
 /**
- * A successor is chosen by the WAL that it has received, but its promotion keeps only what it can replay. If the new timeline begins
- * earlier, the record says so. A position at the end of a page may only have been inside a torn record.
+ * Records a loss if the new timeline starts before the position of the appointment. A successor is chosen by
+ * the WAL that it has received, but its promotion retains only the WAL that it can replay. A position at a
+ * page boundary is no evidence of a loss, because it may have been inside a torn record.
  */
 export function tellShortReplay(state: ClusterState, reign: Reign, lineage: Lineage): ClusterState {
   const [record, { appointedAt }] = [recordOf(state, reign.epoch), reign];
@@ -101,7 +108,10 @@ export function tellShortReplay(state: ClusterState, reign: Reign, lineage: Line
   return withRecord(state, { ...record, loss });
 }
 
-/** The first look counts, because it is the nearest to the change. */
+/**
+ * Records which unlogged tables and slots a failover has lost. An existing entry is not overwritten, because
+ * the first observation is the closest to the failover.
+ */
 export function recordLost(
   state: ClusterState,
   _: Command,
@@ -112,12 +122,11 @@ export function recordLost(
   return accept(withRecord(state, { lost, ...record }));
 }
 
-/** The record of the change that started this epoch, if there was one. */
+/** Returns the record of the change of the primary that started this epoch, if there is one. */
 export function recordOf(state: ClusterState, epoch: Reign["epoch"]): FailoverRecord | undefined {
   return state.failovers?.findLast(({ nextEpoch }) => nextEpoch === epoch);
 }
 
-/** Whether the record has this phase. */
 export function hasPhase(record: FailoverRecord, phase: FailoverPhase): boolean {
   return record.phases.some((each) => each.phase === phase);
 }

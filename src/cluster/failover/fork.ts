@@ -1,26 +1,36 @@
-/** WAL that an old primary wrote after the fork, archived before a rewind removed it. */
+/**
+ * Describes diverged WAL, which a former primary wrote and its successor never received. A copy of it is
+ * saved before a rewind removes it.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 
 export interface Fork {
   readonly timeline: TimelineId;
-  /** The position of the fork. */
+  /** The LSN at which the WAL diverged from the successor's history. */
   readonly forkLsn: Lsn;
+  /** When the copy of the WAL was saved. */
   readonly keptAtMs: number;
-  /** Size of the archived files. */
+  /** The size of the saved files. */
   readonly bytes: number;
-  /** In the order of writing. The number is limited. */
+  /**
+   * The transactions in the diverged WAL, in the order in which they were written. The list has a limit, so
+   * it may be shorter than `transactionCount`.
+   */
   readonly transactions: readonly ForkTransaction[];
   readonly transactionCount: number;
-  /** Why the WAL could not be read to its end. Null: it could. */
+  /** Why the WAL could not be read to its end. Null if it was read completely. */
   readonly problem: string | null;
 }
 
-/** A transaction that only one server has committed: it was never acknowledged, or its loss was accepted. */
+/**
+ * A transaction that only the former primary has committed or prepared. It was never acknowledged, or its
+ * loss was accepted.
+ */
 export interface ForkTransaction {
   readonly transactionId: number;
   readonly kind: "commit" | "prepare";
-  /** As PostgreSQL wrote it, with the time zone. */
+  /** The time of the transaction's WAL record, as PostgreSQL prints it, with the time zone. */
   readonly at: string;
   readonly lsn: Lsn;
 }

@@ -1,13 +1,13 @@
-/** What a member reports of its host's hook programs. */
+/** The part of a member's status that describes its host's hook programs. */
 
 export interface HooksStatus {
-  /** The hook `before-switchover` is configured. */
+  /** Whether the hook `before-switchover` is configured. */
   readonly guardsSwitchover: boolean;
-  /** The result of the hook that ran last. Null: none has run. */
+  /** The result of the hook that ran last. Null if no hook has run. */
   readonly last: HookResult | null;
-  /** The configured hooks, in the order in which they run. Absent: unknown. */
+  /** The configured hooks, in the order in which they run. Absent if the member does not report them. */
   readonly named?: readonly NamedHook[];
-  /** The last result of each hook that has run. Absent: unknown. */
+  /** The last result of each hook that has run. Absent if the member does not report them. */
   readonly results?: readonly HookResult[];
 }
 
@@ -25,10 +25,10 @@ export interface NamedHook {
 export interface HookResult {
   readonly hook: HookName;
   readonly isOk: boolean;
-  /** The number of attempts. */
+  /** The number of attempts that were made. */
   readonly attempts: number;
-  /** The program's output, or the reason of the failure. */
+  /** The program's output, or the reason for its failure. */
   readonly detail: string;
-  /** This host's wall clock. */
+  /** When the hook finished, by this host's wall clock. */
   readonly atMs: number;
 }

@@ -1,7 +1,13 @@
 /**
- * The one test of whose word counts (F1). A member is believed to have what it acknowledged only if its data is the directory that was
- * noted, and covers every position that it is known to have had. Otherwise its data is *unknown*: it is not counted, follows nobody, and
- * is not replaced. The verdict is stored nowhere, so it ends when the right data is back.
+ * Decides whether a member's data can be trusted in a failover.
+ *
+ * The proof that no acknowledged commit is lost (F1) assumes that a member still has the WAL that it
+ * acknowledged. A volume that is mounted late or restored from a snapshot, or a backup that is restored by
+ * hand, breaks that assumption. So a member is trusted only if its data is the directory that was recorded
+ * for it, and has every WAL position that the member is known to have had.
+ *
+ * Otherwise its data is *unknown*: its pledge is ignored, it follows no primary, and it is not replaced. The
+ * verdict is computed each time and never stored, so it lapses when the right data is back.
  */
 import { EPOCH_ZERO, type MemberId } from "../../base/ids.ts";
 import { comparePositions, formatPosition, mayBeInsideRecord } from "../../base/lsn.ts";
@@ -10,22 +16,26 @@ import { type MemberStatus, type Observation, positionOf, wholePositionOf } from
 import { type ClusterState, memberById } from "../state.ts";
 import { compareWal, type EpochPosition, epochOfTimeline, listedEpoch } from "./timelines.ts";
 
-/** What a member's host says of its data. */
+/** The fields of a member's status that describe its data. */
 export type HeldData = Pick<
   MemberStatus,
   "memberId" | "postgres" | "promises" | "isRestored" | "foundRestore" | "reach" | "presence"
 >;
 
+/** Why a member's data is unknown. */
 export interface Doubt {
-  /** `restored`: by guacamole, which still has the backup. */
+  /**
+   * `restored` means that guacamole restored the data, and still has the backup. `without-promises` means
+   * that the fencing state beside the data is missing.
+   */
   readonly kind: "restored" | "without-promises" | "other";
-  /** A clause about the data. */
+  /** The reason as a clause, in which "it" is the data. */
   readonly why: string;
 }
 
 type Cluster = { readonly state: ClusterState; readonly observations: ReadonlyMap<MemberId, Observation> };
 
-/** Null: nothing speaks against the data. */
+/** Returns why the member's data is unknown, or null if there is no evidence against the data. */
 export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   const { postgres, promises, isRestored, foundRestore } = data;
   if (isRestored === true)
@@ -37,41 +47,52 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
     return null;
   const hasRecord = promises.walEpoch !== EPOCH_ZERO;
   const hasOthers = cluster.state.members.some(({ id, kind }) => id !== member.id && kind === "data");
-  // A primary without promises is stopped first, as one that nobody has appointed.
+  // A running primary without a fencing state is exempt here, because it is first stopped as a primary that
+  // was never appointed.
   if (!hasRecord && hasOthers && member.data !== "none" && postgres.kind !== "primary")
     return { kind: "without-promises", why: "guacamole's fencing state beside it is missing" };
-  // A clone has passed the gate, and takes the place of the directory that was noted.
+  // If a clone has replaced the recorded directory, the record does not apply. The check before each clone
+  // (`decision/failover/data-gate.ts`) has allowed that replacement.
   const note = promises.formerDataIds?.includes(member.noted?.dataId ?? "") ? undefined : member.noted;
   if (note !== undefined && note.dataId !== (promises.dataId ?? note.dataId))
     return { kind: "other", why: "it is another directory than this member had" };
   const seenAtMs = note?.seenAtMs ?? 0;
   if (data.presence?.gaps.some(([fromMs, toMs]) => fromMs < seenAtMs && seenAtMs < toMs) === true)
     return { kind: "other", why: "its volume is an earlier copy of the one that this member had" };
-  // Around a major upgrade a host has the other major's data, whose positions say nothing about this one's.
+  // Around a major upgrade a host can have data of the other major version, whose WAL positions cannot be
+  // compared with the cluster's.
   if ("systemIdentifier" in postgres && postgres.systemIdentifier !== cluster.state.systemIdentifier)
     return null;
   if (isSetBack(cluster.state, data))
     return { kind: "other", why: "it is from a shutdown after which this member has run again" };
   const exact = positionOf(postgres);
   const end = exact ?? data.reach;
-  // A position that grows is outdated when it arrives. It counts only once the member has pledged.
+  // A position that is still advancing is outdated when its status arrives. It is compared only once it has
+  // stopped, as after a pledge.
   const isGrowing = exact !== null && (postgres.kind !== "standby" || postgres.walReceiver !== null);
   if (end === undefined || isGrowing) return null;
   const own = { ...end, epoch: epochOfTimeline(promises, end.timeline) };
   const lacking = [...(note === undefined ? [] : [note.position]), ...owedByPrimary(cluster, data)]
-    // After a switch of segments the files end before the position.
+    // After a WAL segment switch, the records in the files end before the recorded position. So an end that
+    // was read from the files is not compared with a position at a page boundary.
     .filter(({ lsn }) => exact !== null || !mayBeInsideRecord(lsn))
     .find((position) => (hasRecord ? compareWal : comparePositions)(own, position) < 0);
   if (lacking === undefined) return null;
   return { kind: "other", why: `it lacks WAL up to ${formatPosition(lacking)}, which this member had` };
 }
 
-/** A shutdown checkpoint ends within so many bytes of its beginning, also across a page header. */
+/**
+ * The maximum distance from the start of a shutdown checkpoint record to its end, even if a page header is in
+ * between.
+ */
 const CHECKPOINT_BYTES_MAX = 256;
 
 /**
- * The epoch was fenced because the primary came back from a snapshot of a clean stop. If the snapshot's pledge counted, it would make a
- * quorum with a standby that lags, without the commits of a standby that is off. The right volume has WAL beyond that stop.
+ * Checks whether the primary's data is still the snapshot of an earlier clean shutdown for which its epoch
+ * was fenced. The right volume has WAL beyond that shutdown. Without this check:
+ * 1. The primary returns from the snapshot, and pledges.
+ * 2. The standby that has the later commits is down, and the other standby lags.
+ * 3. The pledges of the snapshot and the lagging standby would suffice, and the later commits would be lost.
  */
 function isSetBack({ reign }: ClusterState, { memberId, postgres, reach }: HeldData): boolean {
   if (reign?.fence?.reason !== "primary-set-back" || reign.primaryId !== memberId) return false;
@@ -79,15 +100,16 @@ function isSetBack({ reign }: ClusterState, { memberId, postgres, reach }: HeldD
   return endLsn <= (reign.resume?.fromLsn ?? 0) + CHECKPOINT_BYTES_MAX;
 }
 
-/** The same for a member as it was last heard. */
+/** Applies `doubtOf` to the member's last received status. Returns null if there is no status. */
 export function doubtOfMember(cluster: Cluster, id: MemberId): Doubt | null {
   const status = cluster.observations.get(id)?.status;
   return status === undefined ? null : doubtOf(cluster, status);
 }
 
 /**
- * The primary had the position of its appointment, and all that its standbys were noted to have of its epoch. Once it has pledged, also all
- * that those with known data have.
+ * Returns the WAL positions that the member must have if it is the primary: the position of its appointment,
+ * and every position of its epoch that was recorded for a member. Once it has pledged, the current positions
+ * of the other members with known data are included too.
  */
 function owedByPrimary(cluster: Cluster, data: HeldData): readonly EpochPosition[] {
   const { state, observations } = cluster;
@@ -109,18 +131,24 @@ function owedByPrimary(cluster: Cluster, data: HeldData): readonly EpochPosition
   ];
 }
 
-/** What the log should note of a member's data now. Null: it is unknown, or has no WAL of the present epoch. */
+/**
+ * Returns what the Raft log should now record about a member's data. Null if the data is unknown, has no id
+ * yet, or has no WAL of the current epoch.
+ */
 export function noteOf(cluster: Cluster, status: MemberStatus): DataNote | null {
   const position = positionInReign(cluster.state, status);
   const { dataId } = status.promises;
   if (position === null || dataId === undefined || doubtOf(cluster, status) !== null) return null;
   const noted = memberById(cluster.state, status.memberId)?.noted;
   const { postgres } = status;
-  // A restart would cut this standby's WAL off at zeros that it may have been sent, and the data would then seem to be set back.
+  // Until the standby has replayed up to `doubtedLsn`, it may have received zeros in place of WAL. A restart
+  // would cut its WAL off there, and the data would then seem to have gone back in time. So no newer position
+  // is recorded.
   const isUnchecked =
     postgres.kind === "standby" && postgres.replayedLsn < (cluster.state.reign?.doubtedLsn ?? 0);
   if (isUnchecked) return noted ?? null;
-  // After a restart a standby replays again what it had.
+  // The recorded position never moves back, although a restarted standby reports lower positions while it
+  // replays its WAL again.
   if (noted?.dataId === dataId && compareWal(noted.position, position) > 0) return noted;
   return {
     dataId,
@@ -129,7 +157,11 @@ export function noteOf(cluster: Cluster, status: MemberStatus): DataNote | null 
   };
 }
 
-/** Only beyond the beginning of the epoch's timeline: before it, a server may name a timeline of which it has no WAL yet. */
+/**
+ * Returns the member's position with its epoch, if that position is WAL of the current epoch, and otherwise
+ * null. The position must be beyond the start of the epoch's timeline, because before that a server may
+ * report a timeline of which it has no WAL yet.
+ */
 function positionInReign(
   { reign }: ClusterState,
   status: MemberStatus,

@@ -1,89 +1,138 @@
 /**
- * The host's own evidence for the test in `known-data.ts`: what the data was when the supervisor saw it last. Data that nobody touched has
- * the same id and everything that was noted, and changes from standby to primary only in an epoch of its own.
+ * Detects on the host that a data directory is not the one that the member had. This is the local evidence
+ * for the check in `known-data.ts`.
+ *
+ * The supervisor records what the data was when it last saw it, and compares that record with what it finds
+ * later. Data that nobody has tampered with has the same id, has all WAL that was recorded, and changes from
+ * standby to primary only in a new epoch.
  */
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
 import type { Ancestor } from "./timelines.ts";
 
-/** In the data directory, so that it is copied and moved with the data. */
+/**
+ * The contents of the marker file `guacamole.json`. The file is in the data directory, so that it is copied
+ * and moved with the data.
+ */
 export interface Marker {
   readonly clusterId: ClusterId;
-  /** As in `FencingState`. Absent: the supervisor has not seen it yet, or is of an older release. */
+  /**
+   * The data directory's random id, which `FencingState` has too. Absent if the supervisor has not seen the
+   * directory yet, or is of an older release.
+   */
   readonly dataId?: string;
-  /** Why it was other data than the member had, before a start removed the signs of that. Absent: it was not. */
+  /**
+   * Why this directory was found not to be the member's data. The reason is stored here before a start
+   * removes the evidence. Absent if there was no such finding.
+   */
   readonly foundBy?: string;
 }
 
+/** The facts about a data directory that are both recorded and read again for the comparison. */
 interface DataTrace {
   readonly systemIdentifier: string;
-  /** The latest checkpoint. It only moves on. */
+  /** The position of the latest checkpoint, which only ever advances. */
   readonly checkpoint: Position;
-  /** Where its timeline left its parent: others can have the same number. Null: it has none, or that is not known. */
+  /**
+   * The LSN at which the checkpoint's timeline branched off its parent. It distinguishes timelines with the
+   * same number. Null if the timeline has no parent, or the LSN is unknown.
+   */
   readonly beganAt: Lsn | null;
-  /** The newest timeline that the data directory has the history of. */
+  /** The newest timeline whose history file is in the data directory. */
   readonly newestTimeline: TimelineId;
-  /** Its server is a primary, or ended as one. */
+  /** Whether the server is a primary, or was one when it stopped. */
   readonly isPrimary: boolean;
-  /** The id and the start time in `postmaster.pid`, which a crash leaves behind. Absent: there is no such file. */
+  /**
+   * The process id and the start time in `postmaster.pid`, which remains after a crash. Absent if there is no
+   * such file.
+   */
   readonly server?: string;
 }
 
-/** A page of the WAL, and what it holds. Once the next page is written it never changes. */
+/**
+ * The position of a WAL page, and a hash of its contents. A page never changes once the next page is written.
+ */
 export interface WalPage {
   readonly lsn: Lsn;
   readonly hash: string;
 }
 
-/** The first bytes of a page that is not complete. They hold whole records, and never change either. */
+/**
+ * The first `bytes` bytes of an incomplete WAL page. They hold complete records, so they never change either.
+ */
 export interface WalTail extends WalPage {
   readonly bytes: number;
 }
 
+/** The supervisor's record of the data directory, as it last saw it. */
 export interface NotedData extends DataTrace {
   readonly clusterId: ClusterId;
-  /** As in `FencingState` at that time: whatever happens to the data in a later epoch is written down there. */
+  /**
+   * The `walEpoch` of the fencing state when this record was made. The record applies only in that epoch: the
+   * fencing state covers whatever happens to the data in a later one.
+   */
   readonly walEpoch: Epoch;
-  /** The newest page that was complete. Null: there was none. */
+  /** The newest complete WAL page. Null if there was none. */
   readonly page: WalPage | null;
-  /** What came after that page. Absent: nothing, or an older release has noted it. */
+  /**
+   * The complete records that followed `page`. Absent if there were none, or if an older release made this
+   * record.
+   */
   readonly tail?: WalTail;
-  /** A recovery has written into its tablespaces while it was away. */
+  /** Set if a restore has written into this data's tablespaces while the data directory was away. */
   readonly isOverwritten?: true;
-  /** The data had the file that `pg_resetwal` removes. Absent: no other member has data to protect, or an older release has noted it. */
+  /**
+   * Set if the data had the sentinel file, which `pg_resetwal` removes. Absent if no other member has data to
+   * protect, or if an older release made this record.
+   */
   readonly hasSentinel?: true;
 }
 
+/** What the data directory contains now, for the comparison with `NotedData`. */
 export interface FoundData extends DataTrace {
   /** The parents of the checkpoint's timeline, oldest first. */
   readonly ancestors: readonly Ancestor[];
-  /** Recovery would begin here, so all WAL from here on must be there. */
+  /** The checkpoint's redo LSN. Recovery would start there, so all WAL from that LSN on must be present. */
   readonly redoLsn: Lsn;
-  /** It is a base backup that no server has started with (`backup_label`). */
+  /** Whether the directory is a base backup on which no server has started yet (`backup_label`). */
   readonly isBackup: boolean;
-  /** Somebody wants it recovered from an archive (`recovery.signal`). guacamole leaves no such file behind. */
+  /**
+   * Whether the directory has `recovery.signal`, so that somebody wants it recovered from an archive.
+   * guacamole never leaves that file behind.
+   */
   readonly isToRecover: boolean;
   readonly marker: Marker | null;
-  /** What stands at the place of the page that was noted, on any timeline. */
+  /** The WAL pages that are now at the position of the recorded page, on any timeline. */
   readonly pages: readonly WalPage[];
-  /** The same for the tail. Absent: none was noted. */
+  /**
+   * The WAL bytes that are now at the position of the recorded tail, on any timeline. Absent if no tail was
+   * recorded.
+   */
   readonly tails?: readonly WalPage[];
-  /** The file that `pg_resetwal` removes was noted, and is gone. Absent: it is there, or was not noted. */
+  /**
+   * Set if the sentinel file, which `pg_resetwal` removes, was recorded and is gone. Absent if the file is
+   * there, or was not recorded.
+   */
   readonly lacksSentinel?: true;
 }
 
+/** The finding that a data directory is not the data that the member had. */
 export interface OtherData {
-  /** A clause. */
+  /** The reason as a clause, in which "it" is the data. */
   readonly why: string;
-  /** The signs of it may be gone after a start. Otherwise it ends by itself, once a copy that was under way is complete. */
+  /**
+   * Whether a start may remove the evidence, so that the reason must be saved in the marker file. Otherwise
+   * the finding lapses by itself, for example once a copy that was in progress is complete.
+   */
   readonly isFading: boolean;
 }
 
 /**
- * Null: it is the same data as was noted, as far as anybody can tell.
+ * Returns why the data that was found is not the data that was recorded, or null if nothing shows a
+ * difference.
  *
- * @param noted null: nothing was noted, or other data has been put there for a reason since.
- * @param dataId as in `FencingState`.
+ * @param noted null if nothing was recorded, or if the data has been replaced on purpose since.
+ * @param dataId the directory's id according to the fencing state.
  */
 export function whyOther(noted: NotedData | null, found: FoundData, dataId?: string): OtherData | null {
   const lasting = (why: string) => ({ why, isFading: found.marker === null });
@@ -97,10 +146,11 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
       return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
     if (isReset(noted, found)) return lasting("the WAL that this member had is gone, as after pg_resetwal");
     const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
-    // The control file of a backup is that of the server it was made from.
+    // A base backup is exempt, because its control file is that of the server from which it was taken.
     if (found.isPrimary && !found.isBackup && !isSamePrimary)
       return fading(`it was promoted without guacamole, on timeline ${found.newestTimeline}`);
-    // A backup that somebody has simply started goes on on the same timeline, with other WAL.
+    // A backup that somebody has simply started continues on the same timeline but writes different WAL, so
+    // the contents of the page are compared.
     if (page !== null && !found.pages.some(({ hash }) => hash === page.hash)) {
       const at = formatLsn(page.lsn);
       if (found.pages.length > 0) return fading(`its WAL at ${at} is other than this member had`);
@@ -112,14 +162,17 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
   }
   if (found.marker === null) return fading("it has no guacamole.json");
   const isAnother = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
-  // Somebody may build a standby again by hand, with a backup that has all that was noted.
+  // Somebody may rebuild a standby by hand, so a base backup with another id is accepted if it has everything
+  // that was recorded.
   const isNewerCopy = noted !== null && found.isBackup;
   return isAnother && !isNewerCopy ? lasting("it is another directory than this member had") : null;
 }
 
 /**
- * The missing sentinel alone proves nothing: people delete files in `pg_wal`, and a base backup has none. A reset also removes all WAL and
- * moves the checkpoint ahead on its timeline, and `pg_resetwal` refuses to run while the noted server's `postmaster.pid` is there.
+ * Checks whether `pg_resetwal` has run on the data. A missing sentinel file alone proves nothing, because
+ * people delete files in `pg_wal`, and a base backup has no sentinel. A reset also removes all WAL and moves
+ * the checkpoint ahead on the same timeline. And `pg_resetwal` refuses to run while the recorded server's
+ * `postmaster.pid` is there.
  */
 function isReset(noted: NotedData, found: FoundData): boolean {
   if (found.lacksSentinel !== true || found.isBackup || found.pages.length > 0) return false;
@@ -128,13 +181,14 @@ function isReset(noted: NotedData, found: FoundData): boolean {
   return isAhead && !isSameServer;
 }
 
+/** Checks whether the history of the data that was found includes the recorded checkpoint. */
 function contains(
   { checkpoint, beganAt, ancestors }: FoundData,
   { checkpoint: { timeline, lsn }, beganAt: notedAt }: NotedData,
 ): boolean {
   if (checkpoint.timeline === timeline)
     return checkpoint.lsn >= lsn && (beganAt === null || notedAt === null || beganAt === notedAt);
-  // Somebody may have deleted the history file. Without it only the positions can be compared.
+  // Somebody may have deleted the timeline history file. Without that file only the LSNs can be compared.
   if (checkpoint.timeline > timeline && ancestors.length === 0) return checkpoint.lsn >= lsn;
   const left = ancestors.find((ancestor) => ancestor.timeline === timeline);
   return left !== undefined && left.endLsn >= lsn;

@@ -1,4 +1,4 @@
-/** Which standbys do not acknowledge commits, however well they follow. */
+/** Determines which standbys are deliberately not synchronous standbys, however well they keep up. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../member.ts";
 import { delayOf } from "../replication/delays.ts";
@@ -6,25 +6,29 @@ import { preferredUpstreams } from "../replication/upstreams.ts";
 import { isAcrossZones } from "../spec/spec.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 
-/** Whether both have a zone, and different ones. */
+/** Checks whether the primary and this member both have a zone, and the zones differ. */
 export function isInOtherZone(state: ClusterState, primaryId: MemberId, { tags }: Member): boolean {
   const own = memberById(state, primaryId)?.tags.zone;
   return own !== undefined && tags.zone !== undefined && own !== tags.zone;
 }
 
-/** Whether it follows another member while that one can feed it: only the primary hears acknowledgements. */
+/**
+ * Checks whether the member streams from another standby whenever that standby can feed it. Such a member
+ * cannot acknowledge commits, because only the primary receives acknowledgements.
+ */
 export function isCascaded(state: ClusterState, primaryId: MemberId, member: Member): boolean {
   return preferredUpstreams(state, primaryId, member).length > 0;
 }
 
-/** Whether commits never wait for it, even if no other standby is left. */
+/** Checks whether commits never wait for this member, even if no other standby remains. */
 export function isNeverSynchronous({ spec }: Pick<ClusterState, "spec">, { name, tags }: Member): boolean {
   return tags.isNoSync === true || delayOf(spec, name) !== null;
 }
 
 /**
- * Why a standby is intentionally not in the cohort, as the end of a sentence. Null: it joins automatically. A standby that follows another
- * member, or that is in the primary's zone, joins too if too few others keep up.
+ * Returns why a standby is deliberately not a synchronous standby, as the end of a sentence that starts with
+ * its name. Null if it becomes one automatically. A standby that streams from another standby, or is in the
+ * primary's zone, does become one if too few others keep up.
  */
 export function whyOutside(state: ClusterState, primaryId: MemberId, member: Member): string | null {
   if (member.stopped !== undefined) return "was stopped by an operator";

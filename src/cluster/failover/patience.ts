@@ -1,50 +1,75 @@
 /**
- * How long each sort of silence is borne (`roadmap/0002-failover.md`, *Failure detection*). Several detectors watch one event, and the
- * quickest decides. So whatever ends an epoch, a session, a stream or a health check because something is silent takes its limit from here.
+ * Derives all timeouts of failure detection from the heartbeat timeout, which is stored as `suspectMs`
+ * (`roadmap/0002-failover.md`, *Failure detection*).
+ *
+ * Several detectors watch the same outage, and the quickest one decides. So everything that ends an epoch, a
+ * session, a stream or a health check because something is unresponsive must take its timeout from this file.
+ *
+ * Without `isPatient` in the timing settings, `suspectMs` governs only the timeouts for hosts and the
+ * network.
  */
 
 import { type ClusterSpec, failoverOf, type Timing } from "../spec/spec.ts";
 import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 
 export interface Patience {
-  /** A host, or the network to it. */
+  /** How long a host, or the network to it, may be unresponsive. */
   readonly hostMs: number;
-  /** A follower's word of another member, which has waited for two heartbeats. After that nothing ends, but the port is asked. */
+  /**
+   * How old the last contact with another member may be, given that a follower learns of it through the
+   * leader, up to two heartbeats late. Exceeding this limit terminates nothing, but that member's port is
+   * probed.
+   */
   readonly hearsayMs: number;
-  /** A sync of a small file. */
+  /** How long the sync of a small file may take. */
   readonly diskMs: number;
-  /** A postmaster that the kernel shows as stopped. */
+  /** How long the kernel may show the postmaster as stopped. */
   readonly frozenMs: number;
-  /** A server that takes no new connection, or writes nothing. It may be waiting for its disk. */
+  /**
+   * How long a server may accept no new connection, or write no WAL. It may be waiting for its disk, so this
+   * is at least `diskMs`.
+   */
   readonly serverMs: number;
-  /** A server that refuses every new session with an error. */
+  /** How long a server may refuse every new session with an error. */
   readonly refusalMs: number;
-  /** A stream that brings none of the WAL that its upstream has. After that a new connection is quicker than TCP's next try. */
+  /**
+   * How long a stream may deliver none of the WAL that its upstream has. After that, a new connection is
+   * quicker than TCP's next retransmission.
+   */
   readonly streamMs: number;
-  /** Commits that wait for standbys which run. These have dialled again by then. */
+  /** How long commits may wait for standbys that are running. Those standbys have reconnected by then. */
   readonly commitsMs: number;
-  /** A primary that hears neither a leader nor a standby, until it takes no more writes. */
+  /**
+   * How long a primary may have contact with neither a leader nor a standby before it stops accepting writes.
+   */
   readonly cutOffMs: number;
-  /** A primary's lease. */
+  /** The duration of a primary's lease. */
   readonly leaseMs: number;
 }
 
-/** A leader tells of the others at least twice a second. */
+/** The base of `hearsayMs`. A leader forwards the other members' statuses at least twice a second. */
 const HEARSAY_MS = 650;
-/** A debugger stops a postmaster for less. */
+/** The minimum of `frozenMs`. A debugger stops a postmaster for less than this. */
 const FROZEN_MS_MIN = 700;
-/** A shorter limit would replace busy servers. */
+/** The minimum of `serverMs`. A shorter timeout would replace servers that are only busy. */
 const SERVER_MS_MIN = 4_000;
-/** A standby that connects anew takes less. */
+/** The minimum of `cutOffMs`. A standby reconnects in less than this. */
 const CUT_OFF_MS_MIN = 2_000;
 const COMMITS_MS_MIN = 3_000;
-/** From the end of an outage until a new connection carries data. */
+/** The time from the end of an outage until a new connection carries data. */
 const DIAL_MS = 1_000;
-/** The age of the last stamp, an election after the pause, and the shutdown that begins before a lease ends. */
+/**
+ * How much longer than the heartbeat timeout a default lease lasts. This covers the age of the last renewal's
+ * timestamp, an election after the outage, and the shutdown that starts before a lease expires.
+ */
 const RENEWAL_MS = 3_000;
+/** Without `isPatient`, a default lease lasts this many heartbeat timeouts. */
 const LOOKS_MISSED = 4;
 
-/** The reasons for a failover that rest on an answer from the primary's host. */
+/**
+ * The reasons for a failover that are confirmed failures, because they are based on an answer from the
+ * primary's host.
+ */
 const PROVEN: ReadonlySet<string> = new Set([
   "postmaster-died",
   "member-gone",
@@ -52,7 +77,10 @@ const PROVEN: ReadonlySet<string> = new Set([
   "primary-set-back",
 ]);
 
-/** What the decision to end an epoch rested on. Null: a person or a plan asked for it. */
+/**
+ * Returns what an automatic failover was based on: `proof` is a confirmed failure, and `silence` is a
+ * timeout. Null for a switchover or a manual failover.
+ */
 export function basisOf({
   kind,
   reason,
@@ -61,13 +89,18 @@ export function basisOf({
   return PROVEN.has(reason) ? "proof" : "silence";
 }
 
-/** Followers hear of each other through the leader, so what they know is up to twice as old. */
+/**
+ * The longest interval between Raft heartbeats while the group is idle. Followers learn of each other through
+ * the leader, so their information is up to twice this old.
+ */
 const REST_BEAT_MS_MAX = 500;
 const BEATS_PER_PATIENCE = 13;
 
 /**
- * How much later than `heartbeatMs` the next heartbeat comes while the Raft group is at rest. Each limit on the silence of a connected member
- * that is shorter than the patience grows by as much. A lease that was set shorter than the patience must outlast the election, too.
+ * Returns by how much the interval between Raft heartbeats exceeds `heartbeatMs` while the group is idle.
+ * Each timeout for a connected member that is shorter than the heartbeat timeout grows by the same amount. If
+ * the lease was set shorter than the heartbeat timeout, the interval is derived from the lease, which must
+ * outlast an election too.
  */
 export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient, leaseMs = suspectMs }: Timing): number {
   const borneMs = Math.min(suspectMs, leaseMs);
@@ -75,14 +108,17 @@ export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient, leaseMs = sus
   return isPatient === true ? Math.max(0, restBeatMs - heartbeatMs) : 0;
 }
 
-/** From the last heartbeat of a leader that falls silent until an election has begun. */
+/** Returns the longest time from the last heartbeat of a failed leader until an election has started. */
 export function electionMsOf(timing: Timing): number {
   return timing.electionMsMax + beatSlackMsOf(timing);
 }
 
 /**
- * For how long a Raft leader may hear no quorum. On busy hosts answers are late, and a leader that gives up for that renews no lease; nor
- * does the next one, whose answers are as late. The limit leaves most of the patience to an election, for a leader that is heard and deaf.
+ * Returns how long a Raft leader may receive no answers from a quorum before it steps down.
+ *
+ * On busy hosts answers are late. A leader that stepped down for that would renew no lease, and neither would
+ * the next leader, whose answers are just as late. Still, most of the heartbeat timeout must remain for an
+ * election, in case a leader can send messages but receives none.
  */
 export function quorumMsOf(timing: Timing): number {
   const { electionMsMin, suspectMs, isPatient } = timing;
@@ -93,18 +129,22 @@ const CALM_MS_MIN = 500;
 const CALM_MS_MAX = 2_000;
 const LOOKS_PER_PATIENCE = 5;
 
-/** How often a host looks at its server and its disks, and says so, while nothing happens. Proof comes as an event, and waits for no look. */
+/**
+ * Returns the interval at which an idle host checks its server and its disks, and reports the result. A
+ * confirmed failure arrives as an event, and does not wait for a check.
+ */
 export function calmMsOf({ suspectMs, isPatient }: Timing): number {
   const shareMs = isPatient === true ? Math.round(suspectMs / LOOKS_PER_PATIENCE) : 0;
   return Math.min(Math.max(CALM_MS_MIN, shareMs), CALM_MS_MAX);
 }
 
-/** The limits that follow from these settings. */
+/** Returns the timeouts that follow from the spec's timing and failover settings. */
 export function patienceOf(spec: ClusterSpec): Patience {
   const { suspectMs, isPatient, leaseMs } = spec.timing;
   const { diskStallMs } = failoverOf(spec);
   const pauseMs = isPatient === true ? suspectMs : 0;
-  // A stamp for a lease comes from the supervisor's disk thread, so a disk that stalls renews none.
+  // The timestamp for a lease renewal comes from the supervisor's disk thread, so no lease is renewed while a
+  // disk stalls. The lease must therefore outlast `diskStallMs` too.
   const renewedMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + RENEWAL_MS : null;
   return {
     hostMs: suspectMs,

@@ -1,46 +1,56 @@
-/** The primary's preferred zone, and the record of its returns there (`roadmap/0009-planned-switchovers.md`). */
+/**
+ * The primary's preferred zone, and the record of its automatic failbacks to that zone
+ * (`roadmap/0009-planned-switchovers.md`). Stored names call a failback a *return*.
+ */
 
 export interface PlacementSpec {
   readonly preferredZone: string;
-  /** The primary returns once a member there has been able to take over for so long. Absent: only on request. */
+  /**
+   * How long a member in the preferred zone must have been ready for promotion before the primary fails back
+   * to it. If absent, a failback happens only on request.
+   */
   readonly returnAfterMs?: number;
 }
 
-/** The last return that the leader has begun, whatever became of it. */
+/** The last failback that the leader has started, whatever its outcome. */
 export interface ZoneReturn {
   readonly operationId: string;
-  /** By the leader's wall clock. */
+  /** When the failback was started, by the leader's wall clock. */
   readonly atMs: number;
-  /** How many were begun in a row, each within `FORGOTTEN_MS` of the one before. */
+  /** How many failbacks were started in a row, each within `FORGOTTEN_MS` of the previous one. */
   readonly count: number;
 }
 
-/** What a return waits for. */
+/** What a failback is waiting for. */
 export interface ReturnWait {
-  /** A clause. */
+  /** The reason for the wait, as a clause. */
   readonly why: string;
-  /** By the leader's wall clock. Absent: time alone does not end it. */
+  /** When the wait ends, by the leader's wall clock. Absent if the passing of time does not end it. */
   readonly untilMs?: number;
-  /** Sentences on the rows and slots that it would lose, or may. Absent: its price is not the obstacle. */
+  /**
+   * Sentences about the unlogged rows and slots that the failback would or may lose. Absent if its impact is
+   * not the obstacle.
+   */
   readonly losses?: readonly string[];
 }
 
-/** The author of the switchovers by which the primary returns. */
+/** The author that is recorded for the switchovers of an automatic failback. */
 export const BY_PREFERRED_ZONE = "preferred zone";
 
 const PAUSE_MS_MIN = 60_000;
 const PAUSE_MS_MAX = 6 * 3_600_000;
 const FORGOTTEN_MS = 2 * PAUSE_MS_MAX;
 
-/** The record after another return has begun. */
+/** Returns the record after another failback has started. */
 export function withReturn(last: ZoneReturn | undefined, operationId: string, atMs: number): ZoneReturn {
   const isRecent = last !== undefined && Math.abs(atMs - last.atMs) < FORGOTTEN_MS;
   return { operationId, atMs, count: isRecent ? last.count + 1 : 1 };
 }
 
 /**
- * No return begins before then. The pause doubles with each one, also with those that succeed: a zone that keeps losing its primary gets
- * it back less and less often. Null: the pause is over, or the clock was set back by more than it.
+ * Returns the time before which no failback may start. The delay doubles with each failback, even a
+ * successful one, so that a zone that keeps losing its primary gets it back less and less often. Null if
+ * there was no failback, the delay is over, or the clock was set back by more than the delay.
  */
 export function pausedUntilMs(last: ZoneReturn | undefined, afterMs: number, nowMs: number): number | null {
   if (last === undefined) return null;

@@ -1,26 +1,42 @@
-/** Which of several members that could all take over should do so. Every choice of a primary uses this order. */
+/** Ranks members that could all become the primary. Every choice of a primary uses this order. */
 import { type Member, openDamageOf } from "../member.ts";
 import { sortsOtherwise, whyUnfit } from "../status/fitness.ts";
 import { keepsAllOut } from "../status/refusal.ts";
 import { type RiskView, risksOf } from "./risks.ts";
 
 export interface Preference {
+  /** Whether the member's PostgreSQL refuses the sessions of all applications. */
   readonly refusesAll: boolean;
+  /** Whether a damaged page was found in the member's data, and that finding is still open. */
   readonly isDamaged: boolean;
-  /** Another member cannot resolve its host name, and has no address for it. */
+  /** Whether another member cannot resolve this member's host name, and remembers no address for it. */
   readonly isUnresolved: boolean;
+  /** Whether some applications would not work on this member. */
   readonly isUnfit: boolean;
+  /**
+   * Whether the member has another version of a collation than the indexes were built with, while the primary
+   * does not.
+   */
   readonly sortsOtherwise: boolean;
   readonly lacksSocket: boolean;
-  /** By the last trial of a site that follows. Absent: it can, or that is not known. */
+  /**
+   * Whether the member could not archive WAL in the last readiness test of a standby cluster. Absent if it
+   * could, or if that is unknown.
+   */
   readonly cannotArchive?: boolean;
   readonly isInPreferredZone: boolean;
   readonly priority: number;
-  /** It admits no session yet. That is no defect, since a promotion opens it, but nobody has tried its databases. */
+  /**
+   * Whether the standby admits no session yet. That is no defect, since a promotion opens it, but its
+   * databases have not been tested.
+   */
   readonly isShut: boolean;
 }
 
-/** The better one first: a sound host, then the preferred zone, then the highest `failover-priority`, then one that is open. */
+/**
+ * Sorts the better member first: one without known defects, then one in the preferred zone, then the highest
+ * `failover-priority`, then one that admits sessions.
+ */
 export function byPreference(one: Preference, other: Preference): number {
   return (
     Number(one.refusesAll) - Number(other.refusesAll) ||
@@ -36,7 +52,7 @@ export function byPreference(one: Preference, other: Preference): number {
   );
 }
 
-/** By the settings alone, as if the host were sound. */
+/** Returns a member's preference from its tags alone, as if it had no defects. */
 export function preferenceByTags(
   preferredZone: string | undefined,
   { zone, failoverPriority }: { readonly zone?: string | null; readonly failoverPriority: number },
@@ -54,7 +70,7 @@ export function preferenceByTags(
   };
 }
 
-/** By the settings, and the member's last report. */
+/** Returns a member's preference from its tags and from the members' last statuses. */
 export function preferenceOf(hosts: RiskView, member: Member): Preference {
   const { id, tags } = member;
   const status = hosts.observations.get(id)?.status;

@@ -1,26 +1,35 @@
-/** The facts of a price that no status has. They are looked up only when somebody asks. */
+/**
+ * The facts that the impact of a planned change needs, and that no member's status contains. They are queried
+ * only on demand.
+ */
 
-/** Tables and sequences whose contents are in no WAL, so that no standby has them. */
+/**
+ * The unlogged tables and sequences of a server. Their contents are not written to WAL, so no standby has
+ * them.
+ */
 export interface UnloggedTables {
   readonly count: number;
-  /** The first few, as `database.schema.table`; those with contents come first. */
+  /** The first few names, as `database.schema.table`. Tables with contents come first. */
   readonly first: readonly string[];
-  /** How many have contents. A standby cannot tell, and counts all. Absent: an older release. */
+  /**
+   * How many of the tables have contents. A standby cannot know that, and counts all of them. Absent in the
+   * answer of an older release.
+   */
   readonly filled?: number;
   /** How many databases could not be read in time. */
   readonly unreadDatabases: number;
 }
 
-/** Those who use one server, without guacamole itself. */
+/** The sessions and replication slots on one server, without guacamole's own. */
 export interface ServerUsers {
   readonly sessions: number;
   readonly slots: readonly { readonly name: string; readonly isLogical: boolean }[];
 }
 
 export interface PriceFacts {
-  /** Null: not known. */
+  /** The unlogged tables, or null if they are unknown. */
   readonly unlogged: UnloggedTables | null;
-  /** By the member's id. Absent: not known. */
+  /** The sessions and slots on each server, by member id. A member is missing if they are unknown. */
   readonly users: Readonly<Record<string, ServerUsers>>;
 }
 

@@ -1,4 +1,7 @@
-/** The price of a planned change, and its sentences. `decision/failover/price-of.ts` computes it. */
+/**
+ * The impact of a planned change, which the API calls `price`, and the sentences that describe it.
+ * `decision/failover/price-of.ts` computes the impact.
+ */
 import { renderDuration } from "../../base/duration.ts";
 import { type ReplayForecast, wordForecast } from "./replay-forecast.ts";
 
@@ -11,52 +14,72 @@ export const CHANGE_KINDS = [
   "takeover",
 ] as const;
 
-/** By the fate of the primary: it stays untouched, moves, restarts in place, moves to the other site, changes its major, or joins. */
+/**
+ * The kind of a planned change, by what happens to the primary:
+ * - `standbys`: only standbys stop, and the primary is untouched.
+ * - `switchover`: the primary moves to another member.
+ * - `in-place`: the primary restarts in place.
+ * - `handover`: the primary moves to the other site.
+ * - `upgrade`: the primary changes its major version.
+ * - `takeover`: a running server is adopted as the primary.
+ */
 export type ChangeKind = (typeof CHANGE_KINDS)[number];
 
 export const PAUSE_BASES = ["none", "measured", "forecast", "unknown"] as const;
 
 export interface Price {
   readonly kind: ChangeKind;
-  /** Rows or slots are known to be lost. */
+  /** Whether unlogged rows or replication slots are known to be lost. */
   readonly isLoss: boolean;
-  /** The unlogged tables and sequences that lose contents. Null: not known. */
+  /** The unlogged tables and sequences that lose their contents. Null if they are unknown. */
   readonly emptied: {
     readonly count: number;
     readonly first: string[];
     readonly unreadDatabases: number;
   } | null;
-  /** The sessions that end, by server. `count` null: not known. */
+  /** The number of sessions that are disconnected on each server. `count` is null if it is unknown. */
   readonly sessions: {
     readonly member: string;
     readonly isPrimary: boolean;
     readonly count: number | null;
   }[];
-  /** The clients of all poolers. Null: there is no pooler. */
+  /**
+   * The number of clients of all poolers, and whether they wait (`held`), are disconnected (`cut`), or do
+   * either depending on their role's pool mode (`by-role`). Null if there is no pooler.
+   */
   readonly pooled: { readonly clients: number; readonly fate: "held" | "cut" | "by-role" } | null;
-  /** `lostOn`: the possible next primaries that lack the slot; empty: it is lost in any case. */
+  /**
+   * The replication slots that are lost. `lostOn` names the possible next primaries that lack the slot, and
+   * is empty if the slot is lost in any case.
+   */
   readonly slots: { readonly name: string; readonly isLogical: boolean; readonly lostOn: string[] }[];
-  /** False: more slots may be lost than are named. */
+  /** False if more slots may be lost than `slots` lists. */
   readonly areSlotsKnown: boolean;
   readonly pause: Pause;
-  /** The warnings that predict its failure (`risks.ts`), a sentence each. Absent: there are none. */
+  /**
+   * The warnings that predict a failure of the change (`risks.ts`), one sentence each. Absent if there are
+   * none.
+   */
   readonly risks?: string[];
-  /** The linked site, which has to copy all data anew afterwards. Absent: none has. */
+  /** The name of the linked site, if it has to be cloned again after the change. */
   readonly siteToCopy?: string;
 }
 
-/** How long writes stop. */
+/** The downtime for writes that a planned change causes. */
 export interface Pause {
-  /** Null: not known. */
+  /** The estimated downtime. Null if it is unknown. */
   readonly ms: number | null;
   readonly basis: (typeof PAUSE_BASES)[number];
-  /** The slowest replay that the next commit waits for. It is part of `ms`. */
+  /** The slowest WAL replay that the next commit has to wait for. Its time is included in `ms`. */
   readonly replay: (ReplayForecast & { readonly member: string }) | null;
-  /** Of a removal while commits wait for standbys already: whether it ends that. */
+  /**
+   * Whether removing the member unblocks commits. Set only for a removal while commits are already waiting
+   * for standbys.
+   */
   readonly endsWait?: boolean;
 }
 
-/** The whole price, a sentence each. */
+/** Returns sentences that describe the whole impact. */
 export function wordPrice(price: Price): string[] {
   const site =
     price.siteToCopy === undefined
@@ -74,7 +97,7 @@ export function wordPrice(price: Price): string[] {
   ];
 }
 
-/** The rows and slots that are known to be lost. */
+/** Returns sentences about the unlogged rows and slots that are known to be lost. */
 export function wordLosses({ kind, emptied, slots }: Pick<Price, "kind" | "emptied" | "slots">): string[] {
   const named = (isLogical: boolean) =>
     slots
@@ -101,7 +124,7 @@ export function wordLosses({ kind, emptied, slots }: Pick<Price, "kind" | "empti
   ];
 }
 
-/** The losses that could not be looked up. */
+/** Returns sentences about the possible losses that could not be queried. */
 export function wordUnknown({
   kind,
   emptied,

@@ -1,6 +1,7 @@
 /**
- * How long a standby needs for the WAL that it has and has not replayed. PostgreSQL replays all of it before a promotion, and also before it
- * asks a new primary for more, so the successor and the standbys that must acknowledge each add their time to a failover.
+ * Estimates how long a standby needs to replay the WAL that it has received. PostgreSQL replays all of that
+ * WAL before a promotion, and also before it asks a new primary for more. So the replay times of the
+ * successor and of the standbys that must acknowledge commits add to the downtime of a failover.
  */
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderDuration } from "../../base/duration.ts";
@@ -9,15 +10,15 @@ import type { PostgresStatus, StandbyStatus } from "../observation.ts";
 
 export interface ReplayForecast {
   readonly leftBytes: number;
-  /** Null: not known, so `ms` is a guess. */
+  /** The measured replay rate. Null if it is unknown, in which case `ms` is a guess. */
   readonly bytesPerSecond: number | null;
   readonly ms: number;
 }
 
-/** Of a healthy server with its data in memory. */
+/** The replay rate of a healthy server whose data is in memory. */
 export const USUAL_REPLAY_BYTES_PER_SECOND = 64 * 2 ** 20;
 
-/** At the measured rate, or else at the usual one. */
+/** Estimates a standby's remaining replay time, at its measured rate or else at the usual rate. */
 export function forecastReplay({ receivedLsn, replayedLsn, pace }: StandbyStatus): ReplayForecast {
   const leftBytes = Math.max(0, receivedLsn - replayedLsn);
   const bytesPerSecond = pace?.bytesPerSecond ?? null;
@@ -25,7 +26,7 @@ export function forecastReplay({ receivedLsn, replayedLsn, pace }: StandbyStatus
   return { leftBytes, bytesPerSecond, ms };
 }
 
-/** The rest of a sentence that begins with the standby's name. */
+/** Describes the forecast, as the rest of a sentence that starts with the standby's name. */
 export function wordForecast({ leftBytes, bytesPerSecond, ms }: ReplayForecast): string {
   const time = renderDuration(ms < 1_000 ? ms : Math.round(ms / 1_000) * 1_000);
   const left = `has ${renderBytes(leftBytes)} of WAL left to replay`;
@@ -34,36 +35,55 @@ export function wordForecast({ leftBytes, bytesPerSecond, ms }: ReplayForecast):
     : `${left}, which takes about ${time} at the measured ${renderBytes(bytesPerSecond)}/s`;
 }
 
-/** What a member remembers from look to look. */
+/** What a member remembers between checks in order to measure its replay rate. */
 export interface ReplayMeter {
   readonly last: StandbyStatus;
   readonly atMs: number;
-  /** How much was replayed in how much time, of the time in which replay had work. Older parts count less. */
+  /**
+   * How many bytes were replayed in `busyMs`, which includes only the time in which replay had work. Older
+   * samples have less weight in both sums.
+   */
   readonly bytes: number;
   readonly busyMs: number;
-  /** Since when the forecast has been long. Null: it is not. */
+  /** Since when the forecast has been long (`LONG_MS`). Null if it is not long. */
   readonly longSinceMs: number | null;
 }
 
-/** The rate is that of about so much work: it depends on the kind of WAL. */
+/**
+ * The rate is averaged over roughly this much busy time, because it depends on the kind of WAL and so
+ * changes.
+ */
 const MEMORY_MS = 20_000;
 const MEASURED_MS_MIN = 1_000;
-/** More than this is not the mere beginning of a record. */
+/**
+ * If the received WAL may end inside a record, only a backlog above this size is taken for work. A smaller
+ * one may be just the start of that record.
+ */
 const RECORD_BYTES = 2 ** 20;
-/** Below this, replay stands at one record, and bytes tell nothing of its time. */
+/**
+ * A lower rate is ignored. Replay is then stuck at one record, whose size says nothing about its duration.
+ */
 const BYTES_PER_SECOND_MIN = 1_024;
-/** A forecast is long from the first on, until it is below the second. */
+/**
+ * A forecast becomes long when it reaches the first value, and stays long until it falls below the second.
+ */
 const LONG_MS = [5_000, 2_000] as const;
-/** A burst of writes that is replayed within this time is no warning. */
+/**
+ * Replay is reported as slow only once the forecast has been long for this time, so that a burst of writes
+ * raises no warning.
+ */
 const LASTING_MS = 30_000;
 
-/** Adds a look. Null: it is no standby that replays at once and tells its exact position. */
+/**
+ * Adds the result of a check to the meter. Returns null if the server is not a standby, or is a delayed one.
+ * The meter stays unchanged while the standby's exact position is unknown.
+ */
 export function meterReplay(
   before: ReplayMeter | null,
   postgres: PostgresStatus,
   nowMs: number,
 ): ReplayMeter | null {
-  // One look that fails under load must not end a warning.
+  // A single check that fails under load must not clear a warning.
   if (postgres.kind === "unresponsive" || postgres.kind === "unknown") return before;
   if (postgres.kind !== "standby" || postgres.late !== undefined) return null;
   if (postgres.whyShut !== undefined) return before;
@@ -78,7 +98,11 @@ export function meterReplay(
   return { last: postgres, atMs: nowMs, ...sums, longSinceMs: isLong ? (before.longSinceMs ?? nowMs) : null };
 }
 
-/** Replay has not reached the WAL that was there at the first look, so it never waited for more. A failover ends a pause and a query. */
+/**
+ * Checks whether replay was busy for the whole time between two checks. That is so if it has not reached the
+ * WAL that was there at the first check, and so never waited for more. Time in which replay was paused or
+ * blocked by a query is excluded, because a failover ends both.
+ */
 function hadWork(first: StandbyStatus, second: StandbyStatus): boolean {
   if ([first, second].some(({ isPaused, isHeldUp }) => isPaused === true || isHeldUp === true)) return false;
   return first.receivedLsn - second.replayedLsn > (mayBeInsideRecord(first.receivedLsn) ? RECORD_BYTES : 0);
@@ -89,7 +113,7 @@ function rateOf({ bytes, busyMs }: Pick<ReplayMeter, "bytes" | "busyMs">): numbe
   return busyMs >= MEASURED_MS_MIN && rate >= BYTES_PER_SECOND_MIN ? rate : null;
 }
 
-/** The status with the pace, if anything is known of that. */
+/** Returns the status with its replay rate (`pace`), if the rate is known or replay is slow. */
 export function withPace<T extends PostgresStatus>(postgres: T, meter: ReplayMeter | null): T {
   if (meter === null || postgres.kind !== "standby") return postgres;
   const bytesPerSecond = rateOf(meter);

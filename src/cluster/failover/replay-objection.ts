@@ -2,8 +2,8 @@ import type { StandbyStatus } from "../observation.ts";
 import { forecastReplay, USUAL_REPLAY_BYTES_PER_SECOND } from "./replay-forecast.ts";
 
 /**
- * Why writes would have to wait if this standby took over now, as the end of a sentence that starts with its name.
- * Null: it has at most a usual second's work left.
+ * Returns why writes would have to wait if this standby were promoted now, as the end of a sentence that
+ * starts with its name. Null if it can replay its remaining WAL within one second at the usual rate.
  */
 export function replayObjection(standby: StandbyStatus): string | null {
   const { leftBytes } = forecastReplay(standby);

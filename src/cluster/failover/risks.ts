@@ -1,4 +1,7 @@
-/** The warnings that predict the failure of a planned change. They rank its target, stand in its impact, and make an unattended change wait. */
+/**
+ * Finds the warnings that predict the failure of a planned change. They affect the ranking of its target, are
+ * listed in its impact, and make an unattended change wait.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { type Member, openDamageOf, wordDamage } from "../member.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
@@ -6,19 +9,20 @@ import { type Hosts, sortsOtherwise } from "../status/fitness.ts";
 
 export interface Risk {
   readonly kind: "damage" | "name" | "collation";
-  /** The end of a sentence that starts with the member's name. */
+  /** The risk, as the end of a sentence that starts with the member's name. */
   readonly why: string;
-  /** False: the impact mentions it, but no unattended change waits for it. */
+  /** Whether an unattended change waits because of this risk. The impact mentions the risk in either case. */
   readonly isGrave: boolean;
 }
 
 export type RiskView = Hosts & { readonly state: ClusterState };
 
 /**
- * What may go wrong if this member is the primary after a change. The present primary has only the risk of its name, since its data and
- * its collations are in use already.
+ * Returns what may go wrong if this member is the primary after a change. For the current primary only an
+ * unresolvable host name is a risk, since its data and its collations are in use already.
  *
- * @param connectingIds the members that have to connect to it anew. Absent: all do.
+ * @param connectingIds the members that have to open a new connection to this member. If absent, all members
+ * with PostgreSQL do.
  */
 export function risksOf(
   view: RiskView,
@@ -29,7 +33,7 @@ export function risksOf(
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   const risks: Risk[] = [];
   const damage = member.id === primary?.id ? null : openDamageOf(member);
-  // Waiting gains nothing while the primary is damaged too.
+  // Damage is no reason to wait while the current primary is damaged too.
   const isPrimarySound = primary === undefined || openDamageOf(primary) === null;
   if (damage !== null)
     risks.push({ kind: "damage", why: `has ${wordDamage(damage)}`, isGrave: isPrimarySound });
@@ -47,7 +51,10 @@ export function risksOf(
   return risks;
 }
 
-/** Why a change that nobody watches waits rather than have this member as its primary. Null: it need not wait. */
+/**
+ * Returns why an unattended change should wait instead of making this member the primary. Null if the change
+ * need not wait.
+ */
 export function whyRisky(view: RiskView, id: MemberId): string | null {
   const member = memberById(view.state, id);
   const risk = member === undefined ? undefined : risksOf(view, member).find(({ isGrave }) => isGrave);

@@ -1,13 +1,17 @@
-/** Which standbys an operator can name for a switchover, now or at a time. */
+/** Determines which standbys an operator can name as the target of an immediate or scheduled switchover. */
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 import { type Hosts, whyUnfit } from "../status/fitness.ts";
 import { whyOutside } from "./outside-cohort.ts";
 
-/** From this level on the target of a switchover may be outside the cohort. */
+/** The feature level from which the target of a switchover need not be a synchronous standby. */
 const OUTSIDER_LEVEL = 7;
 
-/** Whether the member acknowledges no commits only because it is unfit. An operator who names it overrides that. */
+/**
+ * Checks whether the member is not a synchronous standby only because it is unfit, which means that some
+ * applications would not work on it. An operator who names it as the target overrides that. Always false
+ * below `OUTSIDER_LEVEL`.
+ */
 export function isSpare(
   hosts: Hosts & { readonly state: ClusterState },
   reign: Reign,
@@ -20,7 +24,10 @@ export function isSpare(
   return isUnfit && whyOutside(state, reign.primaryId, member) === null;
 }
 
-/** Also of the rule that is about to hold. Under a lease nobody is outside. */
+/**
+ * Checks whether the member is a synchronous standby, both in the current set and in a pending one. Under a
+ * lease every member qualifies.
+ */
 export function isInCohort({ cohort, pendingCohort }: Reign, id: MemberId): boolean {
   const rules = [cohort, pendingCohort ?? cohort];
   return rules.every(({ isLeased, standbyIds }) => isLeased === true || standbyIds.includes(id));

@@ -1,6 +1,9 @@
 const NOBODY = "(nobody)";
 
-/** Whether `text`, which guacamole wrote, names this standby. PostgreSQL ignores case. */
+/**
+ * Checks whether `text`, a value of `synchronous_standby_names` that guacamole wrote, names this standby.
+ * Like PostgreSQL, it ignores case.
+ */
 export function isNamedIn(text: string, name: string): boolean {
   return text.toLowerCase().includes(quoted(name.toLowerCase()));
 }
@@ -10,15 +13,16 @@ function quoted(name: string): string {
 }
 
 /**
- * The text of `synchronous_standby_names` for a cohort: `ANY 1 ("m2","m3")`. Empty for k = 0.
+ * Renders the value of `synchronous_standby_names`, such as `ANY 1 ("m2","m3")`. The value is empty if `k` is
+ * 0.
  *
- * Names are sorted, so that equal cohorts have equal texts.
+ * The names are sorted, so that equal sets of standbys give equal values.
  *
  * @see https://www.postgresql.org/docs/current/runtime-config-replication.html (`synchronous_standby_names`)
  */
 export function renderSynchronousStandbyNames(k: number, names: readonly string[]): string {
   if (k === 0) return "";
-  // PostgreSQL accepts no empty list. No member can have this name, so commits wait.
+  // PostgreSQL accepts no empty list. No member can have this placeholder's name, so commits wait.
   if (names.length === 0) return `ANY ${k} ("${NOBODY}")`;
   return `ANY ${k} (${[...names].sort().map(quoted).join(",")})`;
 }

@@ -1,12 +1,14 @@
 /**
- * Which epoch wrote a timeline?
+ * Tracks which epoch wrote each timeline, so that the WAL of different members can be compared.
  *
- * PostgreSQL numbers timelines by what each server knows: two members that were promoted without knowledge of each other use the same
- * number. So a number alone proves nothing. Each member records beside its data which epoch wrote each of its timelines. Then epoch and
- * LSN order WAL as term and index order Raft's log: an epoch has one writer.
+ * PostgreSQL numbers timelines by what each server knows, so two members that were promoted without knowledge
+ * of each other use the same number. A timeline's number alone therefore proves nothing. Each member records
+ * beside its data which epoch wrote each of its timelines. Because an epoch has only one writer, epoch and
+ * LSN then order WAL just as term and index order Raft's log.
  *
- * The list comes from the epoch that the member followed last, and may have gaps: epochs never go back along a history, and a timeline
- * that is newer than all listed ones was written in the epoch that was followed last.
+ * A member's list comes from the epoch that it followed last, and may have gaps. Epochs never decrease along
+ * a history, so a timeline in a gap gets the epoch of the next listed one. A timeline that is newer than all
+ * listed ones was written in the epoch that the member followed last.
  */
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { comparePositions, type Lsn, type Position } from "../../base/lsn.ts";
@@ -17,25 +19,28 @@ export interface TimelineEpoch {
   readonly epoch: Epoch;
 }
 
-/** A parent timeline, and where it was left. */
+/** A parent timeline, and the LSN at which the next timeline branched off it. */
 export interface Ancestor {
   readonly timeline: TimelineId;
   readonly endLsn: Lsn;
 }
 
-/** A member's record of its timelines, as in `FencingState`. */
+/** A member's record of its timelines. These are fields of `FencingState`. */
 interface KnownTimelines {
   readonly timelines: readonly TimelineEpoch[];
   /** The newest epoch in which the member received or wrote WAL. */
   readonly walEpoch: Epoch;
 }
 
-/** The epoch that wrote `timeline`, by this member's record. */
+/** Returns the epoch that wrote `timeline`, according to this member's record. */
 export function epochOfTimeline(known: KnownTimelines, timeline: TimelineId): Epoch {
   return listedEpoch(known.timelines, timeline) ?? known.walEpoch;
 }
 
-/** The epoch of a timeline by the list only. Null: it is newer than all listed ones. */
+/**
+ * Returns the epoch of `timeline` according to the list, or that of the next listed timeline if it is not
+ * listed. Null if it is newer than all listed timelines.
+ */
 export function listedEpoch(timelines: readonly TimelineEpoch[], timeline: TimelineId): Epoch | null {
   const later = timelines.filter((each) => each.timeline >= timeline);
   const next = later.reduce<TimelineEpoch | null>(
@@ -45,7 +50,10 @@ export function listedEpoch(timelines: readonly TimelineEpoch[], timeline: Timel
   return next?.epoch ?? null;
 }
 
-/** The list with `timeline` added: the history of an epoch that starts at the member's position. */
+/**
+ * Returns the member's list up to `timeline`, with an entry for `timeline` itself. That is the history of an
+ * epoch that starts at the member's position.
+ */
 export function withTimeline(known: KnownTimelines, timeline: TimelineId): readonly TimelineEpoch[] {
   const epoch = epochOfTimeline(known, timeline);
   return [...known.timelines.filter((each) => each.timeline < timeline), { timeline, epoch }];
@@ -57,9 +65,10 @@ export interface EpochPosition extends Position {
 }
 
 /**
- * Orders WAL as Raft orders logs (section 5.4.1): the later epoch is further, and within an epoch the longer WAL.
+ * Orders WAL positions as Raft orders logs (section 5.4.1 of the Raft paper): the later epoch is ahead, and
+ * within an epoch the longer WAL is.
  *
- * Negative if `a` is behind `b`, zero if equal, positive if ahead.
+ * The result is negative if `a` is behind `b`, zero if they are equal, and positive if `a` is ahead.
  */
 export function compareWal(a: EpochPosition, b: EpochPosition): number {
   return a.epoch - b.epoch || comparePositions(a, b);

@@ -1,5 +1,5 @@
 /**
- * What has vanished from the `pg_wal` of a running primary: `segments` that a crash recovery would need, or only a timeline's `history`,
- * which standbys and clones ask for.
+ * What has vanished from the `pg_wal` of a running primary. `segments` means WAL segments that a crash
+ * recovery would need. `history` means only a timeline history file, which standbys and clones request.
  */
 export type VanishedWal = "segments" | "history";

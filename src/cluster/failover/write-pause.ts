@@ -1,8 +1,11 @@
-/** How long clients could not write at a change of the primary. */
+/** Computes for how long clients could not write during a change of the primary. */
 import type { Observation } from "../observation.ts";
 import type { FailoverRecord } from "../state.ts";
 
-/** For how long the primary has served no clients by now, as its member reports it. Null: it reports no such thing. */
+/**
+ * Returns for how long the primary has served no clients by now, according to its member's status. Null if
+ * the member reports no downtime.
+ */
 export function downForMs(primary: Observation | undefined, nowMs: number): number | null {
   const downMs = primary?.status.downMs;
   if (primary === undefined || downMs === undefined) return null;
@@ -10,8 +13,8 @@ export function downForMs(primary: Observation | undefined, nowMs: number): numb
 }
 
 /**
- * From the end of the old primary's service to the first commit that the new one could acknowledge. Null: that has not come, or the
- * beginning is unknown.
+ * Returns the time from when the old primary stopped serving until the new primary could acknowledge its
+ * first commit. Null if the new primary has not become writable, or the start of the downtime is unknown.
  */
 export function pauseOf(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
   const afterMs = writableAfterMs(record);
@@ -19,10 +22,10 @@ export function pauseOf(records: readonly FailoverRecord[], record: FailoverReco
   return afterMs === undefined || beforeMs === null ? null : beforeMs + afterMs;
 }
 
-/** From the end of the old primary's service until the fence. Null: unknown. */
+/** Returns the time from when the old primary stopped serving until the fence. Null if it is unknown. */
 export function pausedBefore(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
   const former = records.find(({ nextEpoch }) => nextEpoch === record.epoch);
-  // The old primary never accepted a write, so the pause is still that of the change before.
+  // The old primary never became writable, so the downtime started with the previous change of the primary.
   if (former !== undefined && writableAfterMs(former) === undefined) {
     const beforeMs = pausedBefore(records, former);
     return beforeMs === null ? null : beforeMs + Math.max(0, record.atMs - former.atMs);

@@ -1,18 +1,21 @@
-/** The result of letting a PostgreSQL read new rules before they are used. */
+/**
+ * The result of letting PostgreSQL parse new `pg_hba.conf` and `pg_ident.conf` lines before they are used.
+ * `version` is the version of that PostgreSQL.
+ */
 export type AccessTrial =
   | { readonly kind: "good"; readonly version: string }
   | { readonly kind: "bad"; readonly version: string; readonly faults: readonly AccessFault[] }
-  /** They could not be checked, so nothing is known about them. */
+  /** The test could not run, so it is unknown whether the rules are valid. */
   | { readonly kind: "untried"; readonly why: string };
 
 export interface AccessFault {
-  /** The checked line. Null: PostgreSQL names none. */
+  /** The text of the rejected line, or null if PostgreSQL names no line of `pg_hba.conf`. */
   readonly line: string | null;
   /** PostgreSQL's own message. */
   readonly message: string;
 }
 
-/** For people, one sentence. */
+/** Formats an error as one sentence for people. */
 export function describeFault({ line, message }: AccessFault): string {
   return line === null ? message : `'${line.replace(/\s+/g, " ")}': ${message}`;
 }

@@ -1,7 +1,12 @@
 /**
- * Limits rules for connections by the scope of their author. Without `admin` an author decides who can connect, but
- * nobody gets the rights of a superuser that way: such rules let powerful roles in only with their PostgreSQL
- * password.
+ * Keeps a caller without the scope `admin` from gaining superuser rights through `pg_hba.conf` rules
+ * (`roadmap/0005-access.md`).
+ *
+ * With methods such as `trust`, `peer` or `ldap`, or with a user name map, the author of a rule decides who
+ * can log in as which role. So rules and map entries that were set without `admin` are recorded as
+ * *untrusted*. An untrusted rule admits privileged roles (superusers and similar roles) only with the
+ * password that PostgreSQL stores: guacamole inserts a `scram-sha-256` rule for these roles before it. All
+ * other roles use the rule's own method.
  */
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -10,19 +15,24 @@ import { mayBeUser } from "./hba-match.ts";
 import type { AccessSpec, HbaRule, IdentMap } from "./hba-rule.ts";
 import { renderIdentLine, renderRuleLine, tokenOf } from "./hba-text.ts";
 
-/** Methods that check a secret which PostgreSQL stores. */
+/** The authentication methods that check a password which PostgreSQL stores. */
 const PASSWORD_METHODS: ReadonlySet<string> = new Set(["scram-sha-256", "md5", "password"]);
 
 /**
- * Whether something other than PostgreSQL proves the user's identity. A certificate without a map was issued by the
- * cluster's CA, which needs `admin` for powerful roles.
+ * Checks whether a rule admits users without a password that PostgreSQL stores. `cert` without a map does not
+ * count, because the certificate comes from the cluster's CA, and issuing one for a privileged role needs
+ * `admin`.
  */
 export function isVouchedFor({ method, options }: HbaRule): boolean {
   if (method === "cert") return options?.["map"] !== undefined;
   return method !== "reject" && !PASSWORD_METHODS.has(method);
 }
 
-/** Adds the notes of which rules were set without `admin`. Unchanged rules keep their notes. */
+/**
+ * Returns `wanted` with its field `untrusted`, which lists the rules and map entries that were set without
+ * `admin`. An unchanged rule or entry stays trusted or untrusted, whoever sends it again.
+ * @param isTrusted whether the caller has the scope `admin`.
+ */
 export function withTrust(
   present: AccessSpec | undefined,
   wanted: AccessSpec,
@@ -66,25 +76,26 @@ function untrustedIn<Item>(
   });
 }
 
-/** The effective part of a rule, without name and comment. */
+/** Returns a key for comparing rules by their effect. It ignores the name and the comment. */
 function keyOfRule(rule: HbaRule): string {
   const { roles = [], members = [] } = rule;
   return `${renderRuleLine(rule)} ${roles.join()} ${members.join()}`;
 }
 
-/** A rule that would let in more powerful roles than before. */
+/** A rule that would admit more privileged roles after a change than before. */
 export interface Exposure {
-  /** The rule's number, from 1. */
+  /** The rule's number, starting at 1. */
   readonly rule: number;
-  /** What prevents that now. */
+  /** The part of the change that would admit more privileged roles, as text for the refusal. */
   readonly cause: string;
 }
 
 /**
- * Checks whether a change without `admin` makes a rule that was set with `admin` let in more powerful roles: because
- * an earlier rule is removed, or because its map leads to them.
+ * Checks whether a change by a caller without `admin` makes a trusted rule admit more privileged roles. That
+ * happens if an earlier trusted rule that matched these roles is removed or moved behind it, or if the rule's
+ * map gets a new entry that can match several roles.
  *
- * @param wanted the new rules with their notes (`withTrust`).
+ * @param wanted the new rules, as `withTrust` returns them.
  */
 export function checkExposure(
   present: AccessSpec | undefined,
@@ -123,7 +134,10 @@ export function checkExposure(
   return ok(null);
 }
 
-/** The powerful roles that a rule matches. Null: it may match any of them. */
+/**
+ * Returns the privileged roles that a rule may match. Returns null if the privileged roles are unknown, so
+ * that the rule may match any of them.
+ */
 function namesOf(rule: HbaRule, powerful: PowerfulRoles): readonly string[] | null {
   return powerful === null ? null : Object.keys(powerful).filter((name) => isMeant(rule, name, powerful));
 }
@@ -132,7 +146,7 @@ function isMeant(rule: HbaRule, name: string, powerful: PowerfulRoles): boolean 
   return mayBeUser(rule, name, powerful?.[name] ?? null);
 }
 
-/** Whether some connection could match both rules. */
+/** Checks whether some connection could match both rules. */
 function mayMeetSame(a: HbaRule, b: HbaRule): boolean {
   if ((a.type === "local") !== (b.type === "local")) return false;
   const databases = a.databases.some((one) => b.databases.some((other) => mayBeSameDatabase(one, other)));
@@ -153,7 +167,7 @@ function isOfRule({ map }: IdentMap, { options }: HbaRule): boolean {
   return options?.["map"] !== undefined && tokenOf(map).text === options["map"];
 }
 
-/** The entry may match several roles. */
+/** Checks whether the database user of a map entry can stand for several roles. */
 function isPattern({ databaseUser }: IdentMap): boolean {
   const { text, isQuoted } = tokenOf(databaseUser);
   return (
@@ -161,11 +175,14 @@ function isPattern({ databaseUser }: IdentMap): boolean {
   );
 }
 
-/** A rule as PostgreSQL gets it, with the index of the configured rule. */
+/** A rule as it is written to `pg_hba.conf`, with the index of the configured rule that it comes from. */
 export interface RuleInForce {
   readonly rule: HbaRule;
   readonly index: number;
-  /** Added by guacamole: powerful roles match this rule instead of the next one. */
+  /**
+   * True for a password rule that guacamole has inserted, so that privileged roles match it instead of the
+   * next rule.
+   */
   readonly isApart: boolean;
 }
 
@@ -173,8 +190,9 @@ const WHY_APART =
   "The next rule was set without the scope 'admin', so it does not apply to superusers and similar roles.";
 
 /**
- * The rules for PostgreSQL. Before a rule that would let powerful roles in too easily, there is one that requires
- * their password.
+ * Returns the rules to write to `pg_hba.conf`. Before each untrusted rule that would admit privileged roles
+ * without their password, it inserts a rule that requires their password. While the privileged roles are
+ * unknown, such a rule requires a password from everybody.
  */
 export function rulesInForce(access: AccessSpec, powerful: PowerfulRoles): readonly RuleInForce[] {
   const isLimited = limitedIn(access);
@@ -185,14 +203,17 @@ export function rulesInForce(access: AccessSpec, powerful: PowerfulRoles): reado
     const names = namesOf(rule, powerful) ?? [];
     if (names.length === 0) return [said];
     const isAll = rule.users.includes("all");
-    // `+role` also matches roles that become members later.
+    // The form `+role` also matches roles that are granted membership in the privileged role later.
     const users = names.map((name) => (isAll || name.startsWith("/") ? `+${quoted(name)}` : quoted(name)));
     const { name: _, ...nameless } = byPassword(rule);
     return [{ rule: { ...nameless, users, comment: WHY_APART }, index, isApart: true }, said];
   });
 }
 
-/** Whether a rule must not let powerful roles in without their password. */
+/**
+ * Returns a predicate for the rules that must not admit privileged roles without their password: untrusted
+ * rules, and rules whose map has an untrusted entry that can match several roles.
+ */
 function limitedIn({ identMaps = [], untrusted }: AccessSpec): (rule: HbaRule, index: number) => boolean {
   if (untrusted === undefined) return () => false;
   const open = identMaps.filter((entry, index) => untrusted.identMaps.includes(index) && isPattern(entry));
@@ -200,8 +221,8 @@ function limitedIn({ identMaps = [], untrusted }: AccessSpec): (rule: HbaRule, i
 }
 
 /**
- * Rules that match powerful roles and do not check a PostgreSQL password. `isApart`: those roles match an added rule
- * instead.
+ * Lists the rules that match privileged roles and do not check a PostgreSQL password. `isApart` is true if
+ * these roles match an inserted password rule first.
  */
 export function letInOtherwise(
   access: AccessSpec,
@@ -209,7 +230,7 @@ export function letInOtherwise(
 ): readonly { readonly index: number; readonly names: readonly string[]; readonly isApart: boolean }[] {
   const isLimited = limitedIn(access);
   return access.hba.flatMap((rule, index) => {
-    // PostgreSQL's predefined roles cannot log in.
+    // PostgreSQL's predefined roles are left out, because they cannot log in.
     const names = (namesOf(rule, powerful) ?? []).filter((name) => !name.startsWith("pg_"));
     return isVouchedFor(rule) && names.length > 0 ? [{ index, names, isApart: isLimited(rule, index) }] : [];
   });
@@ -228,7 +249,10 @@ function quoted(name: string): string {
   return /^[a-z_][a-z0-9_]*$/.test(name) && name !== "all" ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
-/** The map entries for PostgreSQL, without those that were set without `admin` and lead to a powerful role. */
+/**
+ * Returns the entries to write to `pg_ident.conf`. An untrusted entry for a single role is left out if that
+ * role is privileged, or if the privileged roles are unknown.
+ */
 export function entriesInForce(
   { identMaps = [], untrusted }: AccessSpec,
   powerful: PowerfulRoles,

@@ -2,10 +2,11 @@ import { hostCall, trusted } from "../host-call.ts";
 import type { AccessLines } from "../managed-settings.ts";
 import type { AccessTrial } from "./access-trial.ts";
 
-/** Lets a member's PostgreSQL check rules for connections, without using them. */
+/** Lets a member's PostgreSQL validate `pg_hba.conf` and `pg_ident.conf` lines, without applying them. */
 export const TRY_ACCESS = hostCall({
   method: "try-access",
-  // PostgreSQL reads rules in a tenth of a second; one trial may wait for another, and on an empty host for an initdb.
+  // PostgreSQL reads the rules in a tenth of a second. But a test may have to wait for another test, and on a
+  // host without data for an `initdb`.
   deadlineMs: 25_000,
   request: trusted<{ readonly lines: AccessLines }>,
   answer: trusted<AccessTrial>,

@@ -1,8 +1,14 @@
-/** Splits PostgreSQL's authentication files into lines, and reads their comments. */
+/**
+ * Splits the text of `pg_hba.conf` or `pg_ident.conf` into lines, and turns comment lines into the comment of
+ * a rule.
+ */
 import { hiddenCharacter, plainText } from "../../base/plain-text.ts";
 import { COMMENT_MAX } from "./hba-rule.ts";
 
-/** Joins lines as PostgreSQL does: a line that ends with a backslash continues in the next. */
+/**
+ * Splits a text into numbered lines. As in PostgreSQL, a line that ends with a backslash continues on the
+ * next line.
+ */
 export function joinLines(text: string): readonly { readonly line: number; readonly text: string }[] {
   const joined: { line: number; text: string }[] = [];
   let goesOn = false;
@@ -19,8 +25,10 @@ export function joinLines(text: string): readonly { readonly line: number; reado
 }
 
 /**
- * PostgreSQL ignores comments, so a comment never makes a rule invalid. If it is too long, as below the head of initdb's file, the part
- * next to the rule is kept, and of that the end.
+ * Joins the comment lines of a rule into its comment. PostgreSQL ignores comments, so a comment must never
+ * make a rule invalid. If the comment is too long, like the header of the file that `initdb` writes, only the
+ * end of the paragraph next to the rule is retained.
+ * @param apart the number of comment lines above the last empty line.
  */
 export function commentOf(comments: readonly string[], apart: number): string {
   const lines = comments.map((line) => withoutControls(line));
@@ -39,7 +47,10 @@ function withoutControls(text: string): string {
   return text.replace(/[\u0000-\u001f\u007f]/g, " ");
 }
 
-/** The end of an error message. PostgreSQL treats a character that only looks like a blank as a letter. */
+/**
+ * Returns a suffix for an error message if the line has a character that only looks like a space, and
+ * otherwise an empty string. PostgreSQL treats such a character as part of a word.
+ */
 export function hiddenIn(text: string): string {
   const hidden = hiddenCharacter(text);
   return hidden === null ? "" : `; the line contains ${hidden}: type a space instead`;

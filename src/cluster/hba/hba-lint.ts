@@ -1,4 +1,6 @@
-/** Finds valid rules that are probably mistakes: rules that never match, and insecure methods. */
+/**
+ * Finds valid `pg_hba.conf` rules that are probably mistakes: rules that never match, and insecure methods.
+ */
 import { nothingLeft } from "../../base/assert.ts";
 import { containsNetwork, formatIpNetwork, isMappedIpv4, parseIpNetwork } from "../../base/ip-network.ts";
 import { OWN_RULES } from "./hba-own.ts";
@@ -6,7 +8,7 @@ import { HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
 import { tokenOf } from "./hba-text.ts";
 
 export interface HbaWarning {
-  /** Number of the rule, from 1. */
+  /** The rule's number, starting at 1. */
   readonly rule: number;
   readonly code:
     | "duplicate"
@@ -18,13 +20,16 @@ export interface HbaWarning {
   readonly message: string;
 }
 
-/** A list is often shown again, so its result is kept. */
+/** Caches the warnings for each list of rules, because the same list is shown many times. */
 const known = new WeakMap<
   readonly HbaRule[],
   { readonly oldestMajor: number | null; readonly warnings: readonly HbaWarning[] }
 >();
 
-/** @param oldestMajor the oldest PostgreSQL that the rules are for; null: unknown. */
+/**
+ * Returns the warnings for a list of rules.
+ * @param oldestMajor the oldest PostgreSQL major version that the rules are for, or null if it is unknown.
+ */
 export function lintRules(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {
   const before = known.get(rules);
   if (before?.oldestMajor === oldestMajor) return before.warnings;
@@ -46,7 +51,10 @@ function lint(rules: readonly HbaRule[], oldestMajor: number | null): readonly H
 
 type Advice = Omit<HbaWarning, "rule">;
 
-/** For each name in `users` the indices of its rules. So among thousands only a few have to be compared. */
+/**
+ * Maps each name in a `users` field to the indices of the rules that list it. With this index, a rule is
+ * compared with only a few of possibly thousands of rules.
+ */
 function indexByUser(rules: readonly HbaRule[]): ReadonlyMap<string, readonly number[]> {
   const byUser = new Map<string, number[]>();
   for (const [index, { users }] of rules.entries())
@@ -58,7 +66,10 @@ function indexByUser(rules: readonly HbaRule[]): ReadonlyMap<string, readonly nu
   return byUser;
 }
 
-/** The first rule before `index` that matches all its connections. Null: there is none. */
+/**
+ * Returns the index of the first earlier rule that matches every connection of the rule at `index`, or null
+ * if there is none.
+ */
 function firstCovering(
   rules: readonly HbaRule[],
   index: number,
@@ -103,7 +114,10 @@ function whyNeverMet(
       };
 }
 
-/** Why no client has this rule's address: PostgreSQL accepts it, but never sees a client with it. Null: clients may have it. */
+/**
+ * Returns why the rule's address can never match, although PostgreSQL accepts it. Returns null if a client
+ * may have the address.
+ */
 function whyNoClientHas(rule: HbaRule): string | null {
   const { address = "" } = rule;
   const network = networkOf(rule);
@@ -149,17 +163,18 @@ function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[]
 }
 
 /**
- * The default index of a new rule: before the first rule that would hide it, otherwise at the end. Never before a `reject`: that needs
- * an explicit position.
+ * Returns the default index for a new rule: before the first rule that would shadow it, and otherwise at the
+ * end. If that first rule is a `reject`, the new rule goes to the end, because overriding a `reject` needs an
+ * explicit position.
  */
 export function defaultPosition(rules: readonly HbaRule[], added: HbaRule): number {
-  // For most clients of such a rule, one for TLS alone hides it, too.
+  // A `hostssl` rule counts as shadowing a `host` rule, because it matches most of that rule's clients.
   const overTls: HbaRule = added.type === "host" ? { ...added, type: "hostssl" } : added;
   const covering = rules.findIndex((rule) => covers(rule, overTls));
   return covering === -1 || rules[covering]?.method === "reject" ? rules.length : covering;
 }
 
-/** Whether `outer` matches every connection that `inner` matches. False when unsure. */
+/** Checks whether `outer` matches every connection that `inner` matches. When in doubt, it returns false. */
 export function covers(outer: HbaRule, inner: HbaRule): boolean {
   const { type, databases, users, address: _, roles, members, ...others } = inner;
   const { name: __, comment: ___, method: ____, options: _____, ...rest } = others;
@@ -174,6 +189,7 @@ export function covers(outer: HbaRule, inner: HbaRule): boolean {
   );
 }
 
+/** For each connection type, the other types that match all of its connections. */
 const WIDER: Readonly<Record<HbaType, readonly HbaType[]>> = {
   local: [],
   host: [],
@@ -199,7 +215,10 @@ function coversAddress(outerRule: HbaRule, innerRule: HbaRule): boolean {
 
 const networks = new WeakMap<HbaRule, ReturnType<typeof parseIpNetwork>>();
 
-/** The network of a rule's address. It is read once and compared with thousands of others. */
+/**
+ * Returns the parsed network of a rule's address. The result is cached, because a rule may be compared with
+ * thousands of others.
+ */
 function networkOf(rule: HbaRule): ReturnType<typeof parseIpNetwork> {
   const known = networks.get(rule);
   if (known !== undefined) return known;
@@ -216,7 +235,7 @@ function coversUser(outer: string, inner: string): boolean {
   return widerUsers(inner).includes(outer);
 }
 
-/** Entries that match whenever this name does. */
+/** Returns the `users` entries that match whenever `name` does. */
 function widerUsers(name: string): readonly string[] {
   return [name, "all", `+${name}`];
 }

@@ -1,8 +1,9 @@
 /**
- * Which rule a connection meets, as `check_hba` of PostgreSQL decides it: the first that fits, and none means no.
+ * Determines which `pg_hba.conf` rule a connection matches, as PostgreSQL's `check_hba` does. The first
+ * matching rule decides, and without one the connection is refused.
  *
- * What only the server knows (of which roles a user is a member, what a name resolves to) may be unknown here. Then a rule
- * may or may not fit, and that is said.
+ * Some facts are known only to the server, such as a user's role memberships or the addresses of a host name.
+ * A rule that depends on such a fact may or may not match, and the result names the missing fact.
  */
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import type { HbaRule } from "./hba-rule.ts";
@@ -11,32 +12,41 @@ import { tokenOf } from "./hba-text.ts";
 export interface Attempt {
   readonly user: string;
   readonly database: string;
-  /** Physical replication: it names no database. */
+  /** True for a physical replication connection, which names no database. */
   readonly isReplication: boolean;
-  /** Null: over the Unix socket. */
+  /** The client's address and encryption, or null for a connection over the Unix socket. */
   readonly network: { readonly address: string; readonly encryption: "none" | "ssl" | "gss" } | null;
 }
 
 export interface Facts {
-  /** Of the server: before 16, `/…` is a name like any other. Null: not known. */
+  /**
+   * The server's major version, or null if it is unknown. Before PostgreSQL 16, `/…` is an ordinary name and
+   * not a regular expression.
+   */
   readonly major: number | null;
-  /** Roles that the user is a member of, directly or not. Null: not known. */
+  /** The roles of which the user is a direct or indirect member, or null if they are unknown. */
   readonly memberOf: readonly string[] | null;
 }
 
 export interface Match {
-  /** The first rule that surely fits; null: none does, and the connection is refused. */
+  /**
+   * The index of the first rule that certainly matches. Null if there is none, so that the connection is
+   * refused unless a rule in `open` matches.
+   */
   readonly index: number | null;
-  /** Rules before it that may fit as well, and what would have to be known. */
+  /** The earlier rules that may match too, each with the unknown fact on which that depends. */
   readonly open: readonly { readonly index: number; readonly unknown: string }[];
 }
 
-/** `true`, `false`, or what would have to be known. */
+/**
+ * Whether a rule or one of its fields matches. A string means that this is uncertain, and names the missing
+ * fact.
+ */
 type Fit = boolean | string;
 
 const FIRST_MAJOR_WITH_REGULAR_EXPRESSIONS = 16;
 
-/** The rule that decides about a connection. */
+/** Finds the rule that PostgreSQL would use for a connection. */
 export function matchRule(rules: readonly HbaRule[], attempt: Attempt, facts: Facts): Match {
   const open: { readonly index: number; readonly unknown: string }[] = [];
   for (const [index, rule] of rules.entries()) {
@@ -102,13 +112,19 @@ function fitsUser(name: string, attempt: Attempt, facts: Facts): Fit {
   return fitsName(text, attempt.user, facts);
 }
 
-/** Whether a rule may be for this user, as far as is known without the server. @param memberOf null: not known. */
+/**
+ * Checks whether a rule's `users` may match this user, as far as that is known without the server.
+ * @param memberOf the roles of which the user is a member, or null if they are unknown.
+ */
 export function mayBeUser(rule: HbaRule, user: string, memberOf: readonly string[] | null): boolean {
   const attempt = { user, database: "", isReplication: false, network: null };
   return anyOf(rule.users.map((name) => fitsUser(name, attempt, { major: null, memberOf }))) !== false;
 }
 
-/** Everybody is a member of the role of the same name. That somebody is a superuser makes nobody a member. */
+/**
+ * Checks whether the user is a member of `role`. As in PostgreSQL's matching, every role is a member of
+ * itself, and being a superuser implies no membership.
+ */
 function isMember(role: string, { user }: Attempt, { memberOf }: Facts): Fit {
   if (role === user || memberOf?.includes(role) === true) return true;
   return memberOf === null ? `whether ${user} is a member of the role ${role}` : false;
@@ -122,14 +138,17 @@ function fitsName(wanted: string, given: string, { major }: Facts): Fit {
   return major === null && isFit !== (wanted === given) ? "the version of PostgreSQL" : isFit;
 }
 
-/** What the two languages of regular expressions have in common; beyond that null. */
+/**
+ * Tests a regular expression against a text. Returns null if the expression uses syntax that JavaScript and
+ * PostgreSQL do not have in common.
+ */
 function matches(expression: string, text: string): boolean | null {
   const isCommon = !/\\[^.d\-_+*?^$()[\]{}|/\\]|\(\?|\[\[|\*\*|\*:/.test(expression);
   if (!isCommon) return null;
   try {
     return new RegExp(expression, "u").test(text);
   } catch {
-    // PostgreSQL may understand it all the same.
+    // JavaScript rejects the expression, but PostgreSQL may still accept it.
     return null;
   }
 }

@@ -1,4 +1,7 @@
-/** The rules that are guacamole's own, and those that apply where nobody said anything. */
+/**
+ * Defines the `pg_hba.conf` rules that guacamole itself needs, and the default rules that apply if the spec
+ * has none. It also selects the configured rules for each member.
+ */
 
 import type { AccessLines } from "../managed-settings.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../pooler/pooler-access.ts";
@@ -9,7 +12,7 @@ import { entriesInForce, type RuleInForce, rulesInForce } from "./access-trust.t
 import { type AccessSpec, type HbaRole, type HbaRule, isForMember } from "./hba-rule.ts";
 import { renderIdentLine, renderRule } from "./hba-text.ts";
 
-/** The role members use among themselves, by their certificates. */
+/** The role with which members connect to each other's servers, authenticated by their certificates. */
 export const REPLICATION_ROLE = "guacamole_replicator";
 
 const SUPERUSER_MAP = { map: "guacamole" };
@@ -28,12 +31,19 @@ function rule(
   return { type, databases: [databases].flat(), users: [user], ...address, method, ...optional };
 }
 
-/** Where `pg_rewind` asks for files: in the first of them that lets it in. */
+/**
+ * The databases to which `pg_rewind` may connect to read files. It uses the first one that accepts the
+ * connection.
+ */
 export const MEMBER_DATABASES = ["postgres", "template1"] as const;
 
 /**
- * They come first, so that no rule of anybody's keeps members out: the superuser from this host, members by certificate, and
- * the members' role in no other way but for the member of this host, which needs it where the superuser is kept out.
+ * guacamole's own rules. They come first, so that no configured rule can lock members out:
+ * - The superuser logs in over the Unix socket.
+ * - The members' role logs in over the Unix socket too, which the local member needs if the superuser is
+ *   locked out.
+ * - Other members log in with that role by certificate.
+ * - Every other network connection with that role is rejected.
  */
 export const OWN_RULES: readonly HbaRule[] = [
   rule("local", "all", "postgres", "peer", SUPERUSER_MAP),
@@ -47,21 +57,28 @@ export const OWN_RULES: readonly HbaRule[] = [
 ];
 
 /**
- * Those of a server that may trust other CAs, which could sign a member's name. The certificate stays required: a pledge works by taking
- * its key away.
+ * The variant of `OWN_RULES` for a server that may trust other CAs. Another CA could sign a certificate with
+ * a member's name, so members need a password too. The certificate is still required, because a pledge works
+ * by removing the WAL receiver's key.
  */
 const PASSWORD_RULES: readonly HbaRule[] = OWN_RULES.map((each) =>
   each.method === "cert" ? { ...each, method: "scram-sha-256", options: { clientcert: "verify-ca" } } : each,
 );
 
-/** The poolers' role gets password hashes, so it needs both its certificate and its password. */
+/**
+ * The rules for the poolers' role. That role can read password hashes, so it needs both its certificate and
+ * its password.
+ */
 const POOLER_RULES: readonly HbaRule[] = [
   rule("hostssl", POOLER_DATABASE, POOLER_ROLE, "scram-sha-256", { clientcert: "verify-full" }),
   rule("host", "all", POOLER_ROLE, "reject"),
   rule("local", "all", POOLER_ROLE, "reject"),
 ];
 
-/** The other site has no certificate of this one. It binds the password's proof to the channel, which takes TLS. */
+/**
+ * The rules for the role of a linked site. The other site has no certificate from this site's CA, so it logs
+ * in by password. It uses SCRAM channel binding, which requires TLS.
+ */
 const LINK_RULES: readonly HbaRule[] = [
   rule("hostssl", "replication", LINK_ROLE, "scram-sha-256"),
   rule("hostssl", MEMBER_DATABASES, LINK_ROLE, "scram-sha-256"),
@@ -70,12 +87,18 @@ const LINK_RULES: readonly HbaRule[] = [
   ),
 ];
 
-/** The role outlasts an unlink on a standby that is delayed or lags, and a restore brings it back. */
+/**
+ * Adds the link role to a `reject` rule, for a cluster without a link. The role can exist after an unlink: it
+ * remains on a delayed or lagging standby, and a restore brings it back.
+ */
 function rejectingLink(each: HbaRule): HbaRule {
   return each.method === "reject" ? { ...each, users: [...each.users, LINK_ROLE] } : each;
 }
 
-/** The same connections match them on every server. */
+/**
+ * Returns guacamole's own rules for a server. `asksPassword` changes only the authentication method, so the
+ * same connections match these rules on every server.
+ */
 export function ownRules(
   asksPassword: boolean,
   admitsPoolers: boolean,
@@ -89,7 +112,7 @@ export function ownRules(
   ];
 }
 
-/** Applications by password, and nobody else replicates. */
+/** The default rules: applications log in by password, and only members may replicate. */
 export const DEFAULT_RULES: readonly HbaRule[] = [
   rule("local", "all", "all", "scram-sha-256"),
   rule("host", "replication", "all", "reject"),
@@ -97,8 +120,8 @@ export const DEFAULT_RULES: readonly HbaRule[] = [
 ];
 
 /**
- * The default rules of a cluster that `requiresTls`. The third is the one for other hosts, as above: scripts that change or remove rule 3 do
- * what they did.
+ * The default rules of a cluster with `requiresTls`. As in `DEFAULT_RULES`, the third rule is the one for
+ * other hosts, so scripts that change or remove rule 3 work with both lists.
  */
 const TLS_RULES: readonly HbaRule[] = [
   ...DEFAULT_RULES.slice(0, 2),
@@ -111,17 +134,20 @@ const TLS_ACCESS: AccessSpec = { revision: 0, hba: TLS_RULES };
 
 type RulesOf = Pick<ClusterState, "spec" | "requiresTls">;
 
-/** The rules that members are given. Undefined: none, and they apply `DEFAULT_RULES` by themselves. */
+/**
+ * Returns the rules that members pass to their supervisors. If the result is undefined, they pass none, and
+ * `DEFAULT_RULES` apply.
+ */
 export function givenAccess({ spec, requiresTls }: RulesOf): AccessSpec | undefined {
   return spec.access ?? (requiresTls === true ? TLS_ACCESS : undefined);
 }
 
-/** The rules in force: those that somebody set, or the cluster's default ones. */
+/** Returns the cluster's effective rules: the configured ones, or else its default rules. */
 export function accessInForce(state: RulesOf): AccessSpec {
   return givenAccess(state) ?? DEFAULT_ACCESS;
 }
 
-/** The rules for applications that are wanted on a member, in order. */
+/** Returns the rules for applications that apply on a member with this name and role, in order. */
 export function rulesFor(
   access: AccessSpec,
   member: { readonly role: HbaRole; readonly name: string },
@@ -140,10 +166,15 @@ interface KnownLines {
   readonly lines: AccessLines;
 }
 
-/** A member asks for its lines at each look, and thousands of them are written once. */
+/**
+ * Caches the rendered lines, because a member needs them at each of its checks and there can be thousands.
+ */
 const known = new WeakMap<AccessSpec, KnownLines>();
 
-/** The same as lines; null where nobody said anything. The same object for as long as they are the same. */
+/**
+ * Returns the rules of `rulesFor` and the map entries as lines, or null if `access` is undefined. For
+ * unchanged arguments it returns the same object.
+ */
 export function accessLinesFor(
   access: AccessSpec | undefined,
   member: { readonly role: HbaRole; readonly name: string },

@@ -1,6 +1,8 @@
 /**
- * A rule of `pg_hba.conf`, with PostgreSQL's meaning. Names are written as in the file: in double quotes a keyword is
- * an ordinary name (`"all"`), `/…` is a regular expression, and `+…` means the members of a role.
+ * The types of `pg_hba.conf` rules and `pg_ident.conf` entries, with their validation and canonical form.
+ *
+ * Names are written as in PostgreSQL's files: a keyword in double quotes (`"all"`) is an ordinary name, `/…`
+ * is a regular expression, and `+…` means the members of a role.
  */
 import { nothingLeft } from "../../base/assert.ts";
 import { formatIpNetwork, parseIpAddress, parseIpNetwork } from "../../base/ip-network.ts";
@@ -9,26 +11,38 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { formatToken, readToken, type Token } from "./hba-token.ts";
 
 export interface HbaRule {
-  /** A name for later changes. Absent: the rule is identified by its number. */
+  /**
+   * A name by which later changes can refer to the rule. Without a name, the rule is identified by its
+   * number.
+   */
   readonly name?: string;
   readonly type: HbaType;
   readonly databases: readonly string[];
   readonly users: readonly string[];
-  /** `all`, `samehost`, `samenet`, a CIDR range, a host name, or `.suffix`. Absent only for `local`. */
+  /**
+   * The client address: `all`, `samehost`, `samenet`, a CIDR range, a host name, or `.suffix`. Only a `local`
+   * rule has none.
+   */
   readonly address?: string;
   readonly method: string;
   readonly options?: Readonly<Record<string, string>>;
   readonly comment?: string;
-  /** The rule only applies while the member has one of these roles. Absent: always. */
+  /** The rule applies only while the member has one of these roles. If absent, it applies in both roles. */
   readonly roles?: readonly HbaRole[];
-  /** The rule only applies on these members. Absent: on all. */
+  /** The names of the members on which the rule applies. If absent, it applies on all members. */
   readonly members?: readonly string[];
 }
 
-/** In `members`, before the name of a member of the other site of a link. No member's own name has a colon. */
+/**
+ * The prefix, in a rule's `members`, of the name of a member of the linked site. It is unambiguous, because
+ * member names contain no colon.
+ */
 export const OTHER_SITE_PREFIX = "other-site:";
 
-/** Whether a rule's `members` include this one. What is rejected on a member of the other site is rejected on all of this one. */
+/**
+ * Checks whether a rule applies on the member `name`. A `reject` rule for a member of the other site applies
+ * on all members of this site.
+ */
 export function isForMember({ members, method }: HbaRule, name: string): boolean {
   if (members === undefined || members.includes(name)) return true;
   return method === "reject" && members.some((each) => each.startsWith(OTHER_SITE_PREFIX));
@@ -40,27 +54,32 @@ export type HbaType = (typeof HBA_TYPES)[number];
 export const HBA_ROLES = ["primary", "standby"] as const;
 export type HbaRole = (typeof HBA_ROLES)[number];
 
-/** An entry of `pg_ident.conf`: maps a system user to a database user. */
+/** An entry of `pg_ident.conf`, which maps a system user to a database user. */
 export interface IdentMap {
-  /** A name for later changes. Absent: the entry is identified by its number. */
+  /**
+   * A name by which later changes can refer to the entry. Without a name, the entry is identified by its
+   * number.
+   */
   readonly name?: string;
   readonly map: string;
-  /** `/…` is a regular expression. The database user can contain its first group as `\1`. */
+  /**
+   * The name of a system user, or a regular expression after a slash. `databaseUser` can refer to the
+   * expression's first group as `\1`.
+   */
   readonly systemUser: string;
   readonly databaseUser: string;
 }
 
 /** The configured rules, which replace the default rules. */
 export interface AccessSpec {
-  /**
-   * The generation of the settings that last changed the rules. Members report the revision that they have applied.
-   */
+  /** The spec generation that last changed the rules. Members report the revision that they have applied. */
   readonly revision: number;
   readonly hba: readonly HbaRule[];
   readonly identMaps?: readonly IdentMap[];
   /**
-   * The indices of rules and entries that were set without the scope `admin`: they do not let powerful roles in
-   * without a password (`access-trust.ts`). Absent: there are none, or the cluster was below feature level 5.
+   * The indices of the rules and map entries that were set without the scope `admin`. They do not admit
+   * privileged roles without a password (`access-trust.ts`). The field is absent if there are none, or if the
+   * rules were set below feature level 5.
    */
   readonly untrusted?: { readonly hba: readonly number[]; readonly identMaps: readonly number[] };
 }
@@ -70,10 +89,13 @@ export const IDENT_MAPS_MAX = 500;
 export const NAMES_MAX = 200;
 export const COMMENT_MAX = 2_000;
 const OPTIONS_MAX = 40;
-/** The name of a rule or entry. It cannot be a number. */
+/**
+ * Matches the name of a rule or map entry. A name starts with a letter, so it cannot be mistaken for a
+ * number.
+ */
 export const ITEM_NAME = /^[a-z][a-z0-9_.-]{0,39}$/;
 const NAME_MAX = 500;
-/** The names of guacamole's own maps start like this. */
+/** The prefix that is reserved for the names of guacamole's own maps. */
 const OWN_PREFIX = "guacamole";
 
 const DATABASE_KEYWORDS: ReadonlySet<string> = new Set(["all", "sameuser", "samerole", "replication"]);
@@ -81,7 +103,9 @@ const USER_KEYWORDS: ReadonlySet<string> = new Set(["all"]);
 const NO_KEYWORDS: ReadonlySet<string> = new Set();
 const ADDRESS_KEYWORDS: ReadonlySet<string> = new Set(["all", "samehost", "samenet"]);
 
-/** The authentication methods, each with its options. The type of the connection adds further ones. */
+/**
+ * The authentication methods, each with its options. A `hostssl` rule may also have `CERTIFICATE_OPTIONS`.
+ */
 const METHODS: Readonly<Record<string, readonly string[]>> = {
   trust: [],
   reject: [],
@@ -111,13 +135,19 @@ const METHODS: Readonly<Record<string, readonly string[]>> = {
 };
 const CERTIFICATE_OPTIONS = ["clientcert", "clientname"] as const;
 
-/** A comment that starts like this names the roles and members that the next rule is for. */
+/**
+ * A comment that starts with this prefix gives the next rule its name, and the roles and members that it
+ * applies to.
+ */
 export const SCOPE_WORD = "guacamole:";
 
 /** Options whose values are secrets. */
 export const SECRET_OPTIONS: ReadonlySet<string> = new Set(["ldapbindpasswd", "radiussecrets"]);
 
-/** Returns the rule in canonical form, so that equal rules have equal text. The error is a sentence. */
+/**
+ * Validates a rule and returns it in canonical form, so that equal rules have equal text. The error is a
+ * sentence for the user.
+ */
 export function checkRule(rule: HbaRule): Result<HbaRule, string> {
   const { name, type, databases: inDatabases, users: asUsers, address: from, ...others } = rule;
   const { method: named, options: given = {}, comment: text, roles, members, ...rest } = others;
@@ -125,7 +155,7 @@ export function checkRule(rule: HbaRule): Result<HbaRule, string> {
   const comment = text?.replaceAll("\t", " ");
   const misnamed = whyNoItemName(name);
   if (misnamed !== null) return err(misnamed);
-  // `ident` is the old name of `peer` for `local`.
+  // In a `local` rule, `ident` is the old name of `peer`.
   const method = type === "local" && named.toLowerCase() === "ident" ? "peer" : named.toLowerCase();
   const databases = checkNames("databases", inDatabases, DATABASE_KEYWORDS);
   if (!databases.ok) return databases;
@@ -159,7 +189,7 @@ export function checkRule(rule: HbaRule): Result<HbaRule, string> {
   });
 }
 
-/** Returns the entry in canonical form. The error is a sentence. */
+/** Validates a map entry and returns it in canonical form. The error is a sentence for the user. */
 export function checkIdentMap({
   name: ownName,
   map,
@@ -222,7 +252,7 @@ function whyNoName({ text, isQuoted }: Token): string | null {
   return null;
 }
 
-/** Removes quotes that have no effect. */
+/** Returns a database or user name in canonical form, without quotes that have no effect. */
 function canonicalName({ text, isQuoted }: Token, keywords: ReadonlySet<string>): string {
   // `samegroup` is the old name of `samerole`.
   if (text === "samegroup" && !isQuoted && keywords.has("samerole")) return "samerole";
@@ -249,8 +279,8 @@ function checkAddress(type: HbaType, address: string | undefined): Result<string
 }
 
 /**
- * A host name, also `.suffix` or with a final dot. A text that looks like a number is an incomplete address, which
- * PostgreSQL would complete.
+ * Checks whether a text is a host name, which may have a leading dot (a suffix) or a trailing dot. A text
+ * whose last label is a number is refused, because PostgreSQL would read it as an abbreviated IP address.
  */
 function isHostName(text: string): boolean {
   const labels = text.replace(/^\.|\.$/g, "").split(".");
@@ -292,7 +322,10 @@ function checkOptions(
   return ok(Object.fromEntries(names.map((name) => [name, options[name] ?? ""])));
 }
 
-/** Refuses comments that would be read as the roles and members of the rule. */
+/**
+ * Checks whether a comment is valid. No line may start with `SCOPE_WORD`, because such a line would be read
+ * back as the rule's name, roles and members.
+ */
 function isComment(text: string): boolean {
   const isScope = text.split("\n").some((line) => line.trim().startsWith(SCOPE_WORD));
   return text.length <= COMMENT_MAX && !hasControls(text.replaceAll("\n", "")) && !isScope;

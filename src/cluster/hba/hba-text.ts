@@ -1,4 +1,4 @@
-/** Reads and writes `pg_hba.conf` and `pg_ident.conf` as text. */
+/** Parses and renders the text of `pg_hba.conf` and `pg_ident.conf`. */
 import { nothingLeft } from "../../base/assert.ts";
 import { parseIpAddress, prefixOfMask } from "../../base/ip-network.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -18,14 +18,17 @@ import { formatToken, readLine, readToken, type Token } from "./hba-token.ts";
 
 /** An error in a line. */
 export interface LineFault {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
   readonly message: string;
 }
 
 type Fields = readonly (readonly Token[])[];
 
-/** A comment belongs to the next rule, or to the rule in its line. A text without rules gives an empty list. */
+/**
+ * Parses the text of a `pg_hba.conf`. A comment belongs to the rule on its line, or else to the next rule. A
+ * text without rules gives an empty list.
+ */
 export function parseHba(text: string): Result<readonly HbaRule[], readonly LineFault[]> {
   const rules: HbaRule[] = [];
   const faults: LineFault[] = [];
@@ -40,11 +43,14 @@ export function parseHba(text: string): Result<readonly HbaRule[], readonly Line
   return faults.length > 0 ? err(faults) : ok(rules);
 }
 
-/** The comments since the last rule. */
+/** The comments that the parser has read since the previous rule. */
 interface Above {
-  /** It grows line by line, because a head can have thousands. */
+  /**
+   * The comment lines. The array is appended to in place, because the header of a file can have thousands of
+   * lines.
+   */
   readonly comments: string[];
-  /** How many of them are above the last empty line. */
+  /** The number of comment lines above the last empty line. */
   readonly apart: number;
   readonly scope: Scope;
 }
@@ -156,12 +162,12 @@ function readOptions(tokens: readonly Token[]): Result<Readonly<Record<string, s
   return ok(options);
 }
 
-/** The text of a field with exactly one word. Null: it has more. */
+/** Returns the text of a field that has exactly one token, and null for any other field. */
 function only(field: readonly Token[] | undefined): string | null {
   return field?.length === 1 ? (field[0]?.text ?? null) : null;
 }
 
-/** A quoted token keeps its quotes. `checkRule` knows which of them matter. */
+/** Formats a token with the quotes that it had. `checkRule` later removes the quotes that have no effect. */
 function asWritten({ text, isQuoted }: Token): string {
   return formatToken(text, isQuoted);
 }
@@ -172,7 +178,10 @@ export type RuleLine = Pick<HbaRule, "type" | "databases" | "users" | "method"> 
   readonly options?: HbaRule["options"] | undefined;
 };
 
-/** The lines of a rule: its comment, its roles and members, and the rule itself at the end. */
+/**
+ * Renders the lines of a rule: its comment, a `# guacamole:` line with its name, roles and members, and last
+ * the rule itself.
+ */
 export function renderRule(rule: HbaRule): readonly string[] {
   const { name, roles, members, comment, type, databases, users, address, method, options, ...rest } = rule;
   nothingLeft(rest);
@@ -188,7 +197,7 @@ export function renderRule(rule: HbaRule): readonly string[] {
   ];
 }
 
-/** The rule in one line, without the parts that PostgreSQL does not read. */
+/** Renders the one line of a rule that PostgreSQL reads. */
 export function renderRuleLine({ type, databases, users, address, method, options = {} }: RuleLine): string {
   const columns = [
     type.padEnd(8),
@@ -205,17 +214,23 @@ function renderOption(name: string, value: string): string {
   return formatToken(`${name}=${value}`, false);
 }
 
-/** A backslash at the end would join the next line. */
+/**
+ * Renders one comment line. A trailing backslash gets a space after it, because it would otherwise join the
+ * next line to the comment.
+ */
 function renderComment(line: string): string {
   return line === "" ? "#" : `# ${line}${line.endsWith("\\") ? " " : ""}`;
 }
 
-/** The text of a `pg_hba.conf` with these rules. */
+/** Renders a `pg_hba.conf` with these rules. */
 export function renderHbaText(rules: readonly HbaRule[]): string {
   return rules.flatMap((rule) => [...renderRule(rule), ""]).join("\n");
 }
 
-/** Comments are dropped, because entries have none. Only `# guacamole: name=…` names the next entry. */
+/**
+ * Parses the text of a `pg_ident.conf`. Entries have no comments, so comments are dropped, except that `#
+ * guacamole: name=…` names the next entry.
+ */
 export function parseIdent(text: string): Result<readonly IdentMap[], readonly LineFault[]> {
   const maps: IdentMap[] = [];
   const faults: LineFault[] = [];
@@ -263,12 +278,12 @@ function readEntryName(comment: string): Result<EntryName, string> {
     : ok({ name });
 }
 
-/** A line of `pg_ident.conf`. */
+/** Renders a line of `pg_ident.conf`. */
 export function renderIdentLine({ map, systemUser, databaseUser }: IdentMap): string {
   return [map.padEnd(18), systemUser.padEnd(30), databaseUser].join("  ");
 }
 
-/** The token of a valid name. */
+/** Returns the token of a name that has already been validated. */
 export function tokenOf(name: string): Token {
   const token = readToken(name);
   return token.ok ? token.value : { text: name, isQuoted: false };

@@ -1,20 +1,23 @@
-/** Splits a line of PostgreSQL's authentication files: quotes, commas and comments, as in `hba.c`. */
+/**
+ * Splits a line of `pg_hba.conf` or `pg_ident.conf` into tokens. Quotes, commas and comments are handled as
+ * in PostgreSQL's `hba.c`.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 
 export interface Token {
   readonly text: string;
-  /** The token starts with a quote, so it is never a keyword. */
+  /** True if the token starts with a quote, which makes it an ordinary name and never a keyword. */
   readonly isQuoted: boolean;
 }
 
 export interface TokenLine {
-  /** Each field is a list of values that commas separate. */
+  /** The fields of the line. Each field is a list of tokens that were separated by commas. */
   readonly fields: readonly (readonly Token[])[];
-  /** The text after `#`. Null: there is no comment. */
+  /** The text after `#`, or null if the line has no comment. */
   readonly comment: string | null;
 }
 
-/** Splits a line. The error says what is wrong with it. */
+/** Splits a line into its fields and its comment. The error says what is wrong with the line. */
 export function readLine(line: string): Result<TokenLine, string> {
   const fields: Token[][] = [];
   let at = 0;
@@ -34,7 +37,7 @@ export function readLine(line: string): Result<TokenLine, string> {
   return ok({ fields, comment: null });
 }
 
-/** Reads exactly one token. */
+/** Parses a text that must consist of exactly one token. */
 export function readToken(text: string): Result<Token, string> {
   const said = text.slice(0, 80);
   if (/[\0\n\r]/.test(text)) return err("a name must be on one line");
@@ -48,9 +51,13 @@ export function readToken(text: string): Result<Token, string> {
   return ok(token);
 }
 
-/** @param isLiteral it needs quotes, so that it is not read as a keyword. */
+/**
+ * Formats a token, with quotes where it needs them.
+ * @param isLiteral forces quotes, so that the text is not read as a keyword.
+ */
 export function formatToken(text: string, isLiteral: boolean): string {
-  // A quote before the plus would make a group the name of a role.
+  // The plus sign stays outside the quotes. Inside them it would be part of a role's name, instead of
+  // selecting the role's members.
   if (!isLiteral && /^\+./.test(text)) return `+${formatToken(text.slice(1), false)}`;
   const needsQuotes = isLiteral || text === "" || /[\s,#"]/.test(text) || text.endsWith("\\");
   return needsQuotes ? `"${text.replaceAll('"', '""')}"` : text;
@@ -67,7 +74,10 @@ function isBlank(character: string): boolean {
   return character === " " || character === "\t" || character === "\r";
 }
 
-/** Follows `next_token` of `hba.c` step by step: two quotes inside quotes are one. */
+/**
+ * Reads the next token, following `next_token` in `hba.c` step by step. Inside quotes, two quotes stand for
+ * one.
+ */
 function nextToken(line: string, from: number): Result<Next, string> {
   let at = from;
   while (at < line.length && (isBlank(line.charAt(at)) || line.charAt(at) === ",")) at += 1;

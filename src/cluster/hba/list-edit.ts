@@ -1,45 +1,52 @@
-/** Changes of single items in an ordered list, such as rules for connections: found by name or number, added, moved, removed. */
+/**
+ * Finds, adds, changes and moves single items of an ordered list, such as the `pg_hba.conf` rules. Items are
+ * identified by name or by number.
+ */
 
 import { hashJson } from "../../base/json-hash.ts";
 import { nearest } from "../../base/nearest.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
-/** An item of a list. */
 export interface ListItem {
-  /** A unique name. Absent: the item has only its position. */
+  /** A name that is unique in the list. An item without a name can be identified only by its number. */
   readonly name?: string;
 }
 
-/** An item's name, or its number from 1 in the present list. */
+/** An item's name, or its number in the current list, starting at 1. */
 export type ItemReference = string | number;
 
 /** The new position of an item. */
 export type ItemPlace =
-  /** The item has this number afterwards. */
+  /** The item gets this number, starting at 1. */
   | { readonly kind: "at"; readonly number: number }
   | { readonly kind: "before" | "after"; readonly item: ItemReference };
 
-/** Why there is no such position or item. */
+/** The reason why an item or a position was not found. */
 export interface ItemProblem {
-  /** `overtaken`: the item with this number was removed meanwhile, or cannot be distinguished from others. */
+  /**
+   * `unknown` means that there is no such item, and `no-place` that there is no such position. `overtaken`
+   * means that the item with this number was changed or removed concurrently, or cannot be distinguished from
+   * identical items.
+   */
   readonly kind: "unknown" | "no-place" | "overtaken";
   readonly message: string;
 }
 
 /**
- * Finds the items of one request in the list at each attempt. A number is resolved once. Later attempts follow that item, even if it
- * has moved, so a number never reaches another item.
+ * Resolves the item references of one request, which is retried if somebody else changes the list first. A
+ * number is resolved only in the first attempt. Later attempts find the same item by its hash, even if it has
+ * moved, so a number never refers to a different item.
  */
 export class ItemFinder {
   readonly #noun: string;
   readonly #meant = new Map<number, string>();
 
-  /** @param noun for an item in messages. */
+  /** @param noun what error messages call an item. */
   constructor(noun: string) {
     this.#noun = noun;
   }
 
-  /** The index of the item, from 0. */
+  /** Returns the index of the referenced item, starting at 0. */
   find(items: readonly ListItem[], reference: ItemReference): Result<number, ItemProblem> {
     return typeof reference === "string" ? this.#named(items, reference) : this.#numbered(items, reference);
   }
@@ -77,7 +84,7 @@ export class ItemFinder {
   }
 }
 
-/** The list with an additional item. */
+/** Returns the list with `item` inserted at the given position. */
 export function itemAdded<Item extends ListItem>(
   items: readonly Item[],
   item: Item,
@@ -87,7 +94,7 @@ export function itemAdded<Item extends ListItem>(
   return index.ok ? ok(items.toSpliced(index.value, 0, item)) : index;
 }
 
-/** The list with the item at `index` replaced. It moves if a position is given. */
+/** Returns the list with the item at `index` replaced, and also moved if a position is given. */
 export function itemChanged<Item extends ListItem>(
   items: readonly Item[],
   { index, item }: { readonly index: number; readonly item: Item },
@@ -97,7 +104,7 @@ export function itemChanged<Item extends ListItem>(
   const { place, finder } = moved;
   if (place.kind !== "before" && place.kind !== "after")
     return itemAdded(items.toSpliced(index, 1), item, moved);
-  // Numbers count before the item is removed.
+  // The number after `before` or `after` refers to the list before the moved item is taken out.
   const anchor = anchorOf(items, place.item, finder);
   if (!anchor.ok) return anchor;
   if (anchor.value === index) return ok(items.with(index, item));
@@ -132,7 +139,10 @@ function anchorOf(
   return err({ kind: "no-place", message: anchor.error.message });
 }
 
-/** The first item whose name is already in use. Null: there is none. */
+/**
+ * Returns the first name that two items share, with the numbers of both items, or null if all names are
+ * unique.
+ */
 export function sameName(
   items: readonly ListItem[],
 ): { readonly name: string; readonly first: number; readonly second: number } | null {

@@ -1,4 +1,12 @@
-/** Whether an operation may begin beside those that run, by their claims (`operation-table.ts`). */
+/**
+ * Decides whether an operation may start while other operations are running.
+ *
+ * Each operation claims resources, which it either owns or shares (`operation-table.ts`). Two operations
+ * conflict if one of them owns a resource that the other owns or shares. A conflict refuses the new
+ * operation, unless the running operation yields to its kind, or the new kind is never refused (`neverAsks`).
+ *
+ * Below the feature level `CLAIMS_LEVEL`, commands are admitted by the rules of release 0.4.0 instead.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 import { type Applied, refuse } from "../applied.ts";
 import type { Command, Holder } from "../command.ts";
@@ -14,13 +22,19 @@ import {
   operationById,
 } from "./operations.ts";
 
-/** An operation that is to begin, or the next step of a running one. */
+/** An operation that asks to start, or the next step of a running operation. */
 export interface Wanted extends Pick<Operation, "kind" | "memberId" | "phase"> {
-  /** The running operation that takes this step, and whose claims are therefore no obstacle. */
+  /**
+   * The id of the running operation that takes this step. That operation's own claims do not block the step.
+   */
   readonly partOf?: string | undefined;
 }
 
-/** The state in which the operation runs, and those that yield to it have ended. The error is the refusal. */
+/**
+ * Starts the operation if no other operation blocks it.
+ * @returns the state in which the operation runs and the conflicting operations that yield to it with `ends`
+ * have failed. The error is the refusal of the command.
+ */
 export function admit(
   state: ClusterState,
   command: Command,
@@ -42,7 +56,10 @@ export function admit(
   return ok(beginOperation(freed, command, wanted));
 }
 
-/** The answer of `apply` if another operation is in the way. Null: none is. */
+/**
+ * Returns the refusal with which `apply` answers if another operation blocks the requested one, or null if
+ * none does.
+ */
 export function refusalOf(state: ClusterState, wanted: Wanted): Applied | null {
   if (state.featureLevel < CLAIMS_LEVEL)
     return isExcluded(state, wanted) ? refuse(state, "operation-running") : null;
@@ -50,7 +67,10 @@ export function refusalOf(state: ClusterState, wanted: Wanted): Applied | null {
   return holder === null ? null : refuseFor(state, holder.id);
 }
 
-/** The oldest operation in the way, by the table at any feature level. Null: none is. */
+/**
+ * Returns the oldest running operation that blocks the requested one, or null if none does. This function
+ * uses the claims at every feature level.
+ */
 export function holderOf(state: ClusterState, wanted: Wanted): Holder | null {
   if (OPERATIONS[wanted.kind].neverAsks) return null;
   const rival = rivalsOf(state, wanted).find(
@@ -59,7 +79,10 @@ export function holderOf(state: ClusterState, wanted: Wanted): Holder | null {
   return rival === undefined ? null : asHolder(state, rival);
 }
 
-/** Refuses a command because this operation runs. */
+/**
+ * Refuses a command because the operation with this id is running. From `CLAIMS_LEVEL` on, the refusal names
+ * that operation.
+ */
 export function refuseFor(state: ClusterState, operationId: string | undefined): Applied {
   const operation = operationById(state, operationId);
   const isNamed = operation !== undefined && state.featureLevel >= CLAIMS_LEVEL;
@@ -67,7 +90,7 @@ export function refuseFor(state: ClusterState, operationId: string | undefined):
   return { state, outcome: { ok: false, code: "operation-running", ...named }, events: [] };
 }
 
-/** As a clause. */
+/** Describes the blocking operation, as a clause for use in a sentence. */
 export function holderRuns({ id, kind, member }: Holder): string {
   return `the ${OPERATIONS[kind].name} is running (operation ${id}, on ${member})`;
 }
@@ -76,6 +99,7 @@ function asHolder(state: ClusterState, { id, kind, memberId }: Operation): Holde
   return { id, kind, member: memberName(state, memberId) };
 }
 
+/** Returns the running operations whose claims conflict with those of the requested operation. */
 function rivalsOf(state: ClusterState, wanted: Wanted): readonly Operation[] {
   const needed = OPERATIONS[wanted.kind].claims(wanted, state);
   return state.operations.filter((operation) => {
@@ -85,6 +109,7 @@ function rivalsOf(state: ClusterState, wanted: Wanted): readonly Operation[] {
   });
 }
 
+/** Checks whether the first claims own a resource that the other claims own or share. */
 function takesFrom({ owns = [] }: Claims, other: Claims): boolean {
   return owns.some((resource) => other.owns?.includes(resource) || other.shares?.includes(resource));
 }

@@ -1,4 +1,4 @@
-/** The progress and the end of operations that members carry out. */
+/** Applies the commands with which members report the progress and the end of an operation. */
 
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse, withMember } from "../applied.ts";
@@ -14,7 +14,7 @@ export function progressOperation(
   command: Command,
   change: ChangeOf<"progress-operation">,
 ): Applied {
-  // The phase of a cancelled one stays until its end.
+  // A cancelled operation keeps its phase until it finishes.
   const isCancelled = state.operations.some(
     ({ id, cancelledBy }) => id === change.operationId && cancelledBy !== undefined,
   );
@@ -22,7 +22,10 @@ export function progressOperation(
   return accept(logOperation(state, command, change.operationId, change.phase, change.message));
 }
 
-/** Ends an operation, successfully or not. */
+/**
+ * Finishes an operation as succeeded or failed, and clears the parts of the cluster state that belonged to
+ * it.
+ */
 export function finishOperation(
   state: ClusterState,
   command: Command,
@@ -31,7 +34,8 @@ export function finishOperation(
   const operation = state.operations.find(({ id }) => id === change.operationId);
   if (operation?.status !== "running") return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, change.status, change.message);
-  // An initialization that created nothing can be repeated. One that created a PostgreSQL cannot (F7).
+  // A failed initialization that created no data can be repeated. One that has created PostgreSQL's data
+  // cannot, because a second one would replace that data (invariant F7 in `roadmap/0002-failover.md`).
   const isUndone =
     operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
   const isNotStopped = operation.kind === "stop" && change.status === "failed";

@@ -1,8 +1,8 @@
 /**
- * The audit trail of changes, made by comparing the state before and after each command. So no kind of change can be forgotten, and
- * each is recorded once.
+ * Creates the audit trail's entries by comparing the cluster state before and after each command. So no kind
+ * of change can be forgotten, and each change is recorded once.
  *
- * Members compare hashes of it: what is written here may change only with the feature level.
+ * Members compare hashes of the entries, so what this file writes may change only with a new feature level.
  */
 
 import { isRecord, own } from "../../base/records.ts";
@@ -27,9 +27,12 @@ import type { ClusterState } from "../state.ts";
 const VALUES_MAX = 20;
 const TEXT_MAX = 300;
 const MASKED = JSON.stringify(MASK);
-/** A list of names. */
+/** The masking rule for a list of names, which contains no secrets. */
 const NAMES: Place = { kind: "fields", fields: {} };
-/** Parts that change as a consequence, which events and operations report. */
+/**
+ * The fields of the cluster state that are not audited. They change only as a consequence of other changes,
+ * and events and operations report them.
+ */
 const CONSEQUENCES: ReadonlySet<string> = new Set([
   "operations",
   "specHistory",
@@ -40,11 +43,11 @@ const CONSEQUENCES: ReadonlySet<string> = new Set([
   "retentionShortenedAtMs",
   "signedOut",
 ]);
-/** Adds the entry for a change that came through the API. Refused changes leave none. */
+/** Adds the audit entry for a change that came through the API. A refused change gets no entry. */
 export function audited(before: ClusterState | null, command: Command, applied: Applied): Applied {
   const { asked, by, atMs, change } = command;
   if (asked === undefined || !applied.outcome.ok || applied.state === null) return applied;
-  // Forming a cluster would list everything as new, so the event is enough.
+  // When a cluster is formed, every value would be listed as new, so the entry lists no values.
   const values = before === null ? [] : compare(before, applied.state, maskingIn(applied.state));
   const byName = before?.tokens.find(({ id }) => id === by)?.name ?? asked.callerName ?? null;
   const entry = {
@@ -65,7 +68,11 @@ export function audited(before: ClusterState | null, command: Command, applied: 
   return { ...applied, events: [...applied.events, entry] };
 }
 
-/** The trail lies on disks in clear, and goes to syslog. Each earlier release knows fewer names of secrets. */
+/**
+ * Returns the masking rules of the cluster's feature level. Secrets must be masked before they are stored,
+ * because the audit trail is unencrypted on disk and is sent to syslog. Each lower level recognizes fewer
+ * secrets, as its release did.
+ */
 function maskingIn(state: ClusterState): Masking {
   const { featureLevel } = state;
   const hides = featureLevel >= 6 ? hiddenIn(state) : featureLevel < 5 ? isSecretParameter : isOwnSecret;
@@ -87,7 +94,7 @@ function compare(before: ClusterState, after: ClusterState, masking: Masking): r
   );
 }
 
-/** The path of a value, and what it may contain. */
+/** The path of a compared value, with the rules for masking the secrets that it may contain. */
 interface At {
   readonly path: string;
   readonly place: Place;
@@ -96,7 +103,7 @@ interface At {
 
 function difference({ path, place, masking }: At, before: unknown, after: unknown): readonly AuditedValue[] {
   if (before === after) return [];
-  // Two records are compared part by part, so that thousands of unchanged ones need not be written out.
+  // Two objects are compared field by field, so that thousands of unchanged fields need not be serialized.
   const isCompared = isRecord(before) && isRecord(after) && place.kind !== "secret";
   if (!isCompared && JSON.stringify(before) === JSON.stringify(after)) return [];
   if (place.kind === "secret") return [{ path, before: maskOf(before), after: maskOf(after) }];
@@ -112,7 +119,7 @@ function difference({ path, place, masking }: At, before: unknown, after: unknow
     return difference({ path: `${path}.${key}`, place: within, masking }, own(a, key), own(b, key));
   });
   if (told.length > 0 || lists === null) return told;
-  // Only their order has changed.
+  // The two lists have the same items, and only the order of the items has changed.
   return [
     { path, before: textOf(Object.keys(a), NAMES, masking), after: textOf(Object.keys(b), NAMES, masking) },
   ];
@@ -126,14 +133,16 @@ function partsOf(before: unknown, after: unknown): readonly [Parts, Parts] | nul
 
 type List = readonly unknown[];
 
-/** A missing list counts as an empty one. */
+/**
+ * Returns both values as lists, or null if they are not lists. A missing list is treated as an empty list.
+ */
 function listsOf(before: unknown, after: unknown): readonly [List, List] | null {
   if (!Array.isArray(before) && !Array.isArray(after)) return null;
   const [a, b] = [before ?? [], after ?? []];
   return Array.isArray(a) && Array.isArray(b) ? [a, b] : null;
 }
 
-/** Of ordered lists: the part between the common beginning and the common end. */
+/** Compares two ordered lists, and returns the items between their common prefix and their common suffix. */
 function listDifference({ path, place, masking }: At, before: List, after: List): readonly AuditedValue[] {
   const [a, b] = [before, after].map((list) => list.map((each) => JSON.stringify(each)));
   if (a === undefined || b === undefined) return [];
@@ -149,7 +158,10 @@ function listDifference({ path, place, masking }: At, before: List, after: List)
   }));
 }
 
-/** A list as parts, by the names or ids of its items, if all have one. */
+/**
+ * Converts both lists to objects that are keyed by the items' names, or else by their ids. Returns null if
+ * neither field identifies every item.
+ */
 function namedParts(before: List, after: List): readonly [Parts, Parts] | null {
   for (const key of ["name", "id"]) {
     const named = [namedBy(key, before), namedBy(key, after)] as const;
@@ -158,7 +170,10 @@ function namedParts(before: List, after: List): readonly [Parts, Parts] | null {
   return null;
 }
 
-/** Null: an item has no such name, or two have the same. */
+/**
+ * Converts a list to an object that is keyed by each item's field `key`. Returns null if an item lacks that
+ * field, or if two items have the same value in it.
+ */
 function namedBy(key: string, list: readonly unknown[]): Parts | null {
   const entries = list.flatMap((each) => {
     const name = isRecord(each) ? each[key] : undefined;

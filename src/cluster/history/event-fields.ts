@@ -1,6 +1,7 @@
 /**
- * The fields of each event. Members compare events, so the rules write no sentences: a changed comma would make members differ. The
- * fields contain every value that a sentence needs, and the API makes the sentence (`api/history/event-sentences.ts`).
+ * Declares the fields of each event. Members compare their events, so `apply` writes no sentences into an
+ * event: a changed comma would make members of different releases differ. The fields contain every value that
+ * a sentence needs, and the API builds the sentence (`api/history/event-sentences.ts`).
  */
 
 import type { Scope } from "../identity/identity.ts";
@@ -13,7 +14,14 @@ import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 
 export type EventName = keyof EventFields;
 
-/** By the event's name, without `by`, which every event has. Names in a list are separated by commas. */
+/**
+ * Maps each event's name to its fields, without the field `by`, which every event has. A list of names is one
+ * string, separated by commas.
+ *
+ * Names and fields keep their released spelling: `cohort` means the synchronous standbys, `head` the standby
+ * leader, `way-back` the rollback window, and `authority` the cluster's CA. `unnamed` is the number of names
+ * that a list omits.
+ */
 export interface EventFields {
   readonly "cluster.formed": { clusterId: string; member: string; cluster: string };
   readonly "cluster.recovered": {
@@ -52,7 +60,7 @@ export interface EventFields {
     member: string;
     reason: string;
     passedOver: string;
-    /** Null: for the first epoch. */
+    /** The successor's timeline and LSN. Null for the first epoch. */
     position: string | null;
   } & CohortFields;
   readonly "primary.promoted": { epoch: number; member: string; timeline: number };
@@ -65,7 +73,10 @@ export interface EventFields {
     member: string;
     memberId: string;
     kind: string;
-    /** Id of the member that it replaces, and the operation that removes that one. */
+    /**
+     * `replaces` is the id of the member that the new member replaces. `operation` is the operation that
+     * removes the replaced member.
+     */
     replaces?: string;
     operation?: string;
   };
@@ -91,11 +102,14 @@ export interface EventFields {
   readonly "operation.failed": EndedOperation;
   readonly "restart.planned": { members: string; operation: string };
   readonly "restart.member": OfMember & OfOperation & { method: RestartStep["method"] };
-  /** `detail`: what the leader saw, as a text. */
+  /** `detail` describes what the leader observed when the member was back. */
   readonly "restart.member-back": OfMember & OfOperation & { detail: string };
   readonly "restart.paused": OfOperation;
   readonly "restart.resumed": OfOperation;
-  /** `waitsFor`: the member in progress, which comes back first. */
+  /**
+   * `waitsFor` is the member that is being restarted, which must come back first. It is null if there is
+   * none.
+   */
   readonly "restart.cancelled": OfOperation & { waitsFor: string | null };
   readonly "authority.replacing": { fingerprint: string; operation: string };
   readonly "authority.signing": OfOperation & AuthoritySigning;
@@ -106,18 +120,18 @@ export interface EventFields {
   readonly "spec.changed": {
     generation: number;
     durability: string;
-    /** Paths of changed values, and how many more there are. */
+    /** `changed` lists the paths of changed values, and `unnamed` is the number of further paths. */
     changed?: string;
     unnamed?: number;
   };
   readonly "spec.declared": { generation: number; count: number; names: string; unnamed: number };
   readonly "failover.paused": { reason: string };
-  /** `left`: how many other reasons remain. */
+  /** `left` is the number of other pauses that remain in effect. */
   readonly "failover.resumed": { reason: string | null; left: number };
   readonly "failover.loss-accepted": { epoch: number; member: string; position: string };
   readonly "break-glass.requested": GrantFields & { reason: string };
   readonly "break-glass.approved": GrantFields;
-  /** `asker`: the person that it is open for. `by` may have approved it. */
+  /** `asker` is the person who has the access. `by` may instead be the person who gave the last approval. */
   readonly "break-glass.opened": GrantFields & { asker: string };
   readonly "break-glass.extended": GrantFields;
   readonly "break-glass.ended": GrantFields & { why: BreakGlassEnd };
@@ -126,26 +140,32 @@ export interface EventFields {
   readonly "break-glass.left-behind": { role: string; names: string };
   readonly "role.dropped": DroppedRoles;
   readonly "role.certificate": { role: string; serial: string; expiresAtMs: number };
-  /** `role`: the first one; `unnamed`: how many more there are. `serial`: null for several certificates. */
+  /**
+   * `role` lists the first few roles, and `unnamed` is the number of further roles. `serial` is null if
+   * several certificates were revoked.
+   */
   readonly "role.certificate-revoked": {
     role: string;
     unnamed: number;
     count: number;
     serial: string | null;
   };
-  /** `sessions`: the first few of `count`. */
+  /**
+   * guacamole has unblocked a standby's replay, for which commits were waiting. `count` is the number of
+   * terminated sessions, and `sessions` lists the first few.
+   */
   readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
-  /** `role`: null if it is not known. `isMoved`: it has got session pooling. */
+  /** `role` is null if the role is not known. `isMoved` is true if the role was moved to session pooling. */
   readonly "pooler.deallocate-failed": OfMember & {
     role: string | null;
     statement: string;
     sinceMs: number;
     isMoved: boolean;
   };
-  /** `backups`: their names. `walBefore`: null if no WAL was removed. */
+  /** `backups` lists the names of the removed backups. `walBefore` is null if no WAL was removed. */
   readonly "backup.expired": { backups: string; count: number; walBefore: string | null };
   readonly "warning.begun": WarningFields & { hint: string };
-  /** `text`: as at its beginning. */
+  /** `text` is the text that the warning had when it began. */
   readonly "warning.ended": WarningFields & { begunAtMs: number };
   readonly "hook.ran": HookFields;
   readonly "hook.failed": HookFields;
@@ -160,10 +180,15 @@ type WarningFields = { code: string; member: string | null; about: string | null
 type HookFields = { member: string; hook: string; attempts: number; detail: string };
 type DriftFields = { member: string; place: "file" | "alter-system"; names: string };
 type GrantFields = { grant: string; role: string; address: string; durationMs: number };
-/** `detail`: the result, in the words of whoever ended it. */
+/**
+ * The fields of a finished operation. `detail` is the result, as worded by the member that finished the
+ * operation.
+ */
 type EndedOperation = { operation: string; kind: OperationKind; detail: string };
 
-/** `to`: null for the best standby at that time. */
+/**
+ * The fields of a scheduled switchover. `to` is null if the target is whichever standby is best at that time.
+ */
 type ScheduleFields = { from: string; to: string | null; dueAtMs: number; operation: string };
 
 type LocalAccessFields = {
@@ -176,12 +201,24 @@ type LocalAccessFields = {
   exitCode: number | null;
 };
 
-/** The synchronous standbys, and how many of them a commit needs. */
+/**
+ * The synchronous standbys, and the number `k` of them that must acknowledge a commit. `isLeased` is true
+ * with asynchronous replication.
+ */
 export type CohortFields = { standbys: string; k: number; isLeased: boolean };
 
-/** `endedJoinTokens`: how many unused join tokens named the other CA. */
+/**
+ * The fields of the step in which another CA starts to sign. `endedJoinTokens` is the number of unused join
+ * tokens that became invalid, because they named the CA that signed before.
+ */
 export type AuthoritySigning = { fingerprint: string; endedJoinTokens: number };
-/** `cancelledBy`: the old CA stayed, because this operator cancelled the replacement. */
+/**
+ * The fields of the last step of a CA replacement. `cancelledBy` is the operator who cancelled the
+ * replacement, in which case the old CA has stayed.
+ */
 export type AuthorityReplaced = { fingerprint: string; cancelledBy: string | null };
-/** `wasSigning`: members have certificates of the other CA, and get new ones first. */
+/**
+ * The fields of a cancelled CA replacement. If `wasSigning` is true, members already have certificates of the
+ * new CA, and first get certificates of the old CA again.
+ */
 export type AuthorityCancelled = { wasSigning: boolean; endedJoinTokens: number };

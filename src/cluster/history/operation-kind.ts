@@ -1,4 +1,4 @@
-/** Each kind has a row in `operation-table.ts`. */
+/** The kinds of long-running operations. Each kind has a row in `operation-table.ts`. */
 export type OperationKind =
   | "initialize"
   | "switchover"
@@ -16,8 +16,9 @@ export type OperationKind =
   | HostOperationKind;
 
 /**
- * Work on one host, beside its PostgreSQL, with the first feature level that knows it. `restore` recovers a backup, which `restore-adopt`
- * then makes the cluster's.
+ * The operations that run on one host, beside its PostgreSQL, each with the first feature level that supports
+ * it. `restore` recovers a backup, and `restore-adopt` then makes the restored data the cluster's data.
+ * `rehearsal` is a restore test.
  */
 export const HOST_OPERATIONS = {
   backup: 6,
@@ -31,7 +32,10 @@ export const HOST_OPERATIONS = {
 
 export type HostOperationKind = keyof typeof HOST_OPERATIONS;
 
-/** Whether `agent/backup/host-operations-loop.ts` follows it. */
+/**
+ * Checks whether operations of this kind run on one host, where `agent/backup/host-operations-loop.ts` tracks
+ * them.
+ */
 export function isHostOperation(kind: OperationKind): kind is HostOperationKind {
   return Object.hasOwn(HOST_OPERATIONS, kind);
 }

@@ -1,6 +1,7 @@
 /**
- * Lines in the log of an operation: a code with what its sentence needs, as of events (`event-fields.ts`), or the text that came with
- * a command. Sentences are made for whoever reads the log (`api/http/line-sentences.ts`).
+ * Declares the lines in an operation's log. Like an event (`event-fields.ts`), a line is a code with the
+ * fields that its sentence needs. Alternatively it is a text that came with a command. The sentence for a
+ * code is built when the log is read (`api/http/line-sentences.ts`).
  */
 
 import type { RestartStep } from "../members/restart.ts";
@@ -9,18 +10,21 @@ import type { HostOperationKind } from "./operation-kind.ts";
 
 export type LineCode = keyof LineFields;
 
-/** By the line's code. Codes that events have as well tell the same as those. */
+/**
+ * Maps each line's code to its fields. A code that is also the name of an event has the same meaning as that
+ * event.
+ */
 export interface LineFields {
   readonly "initialize.begun": { member: string };
   readonly "take-over.begun": { member: string };
   readonly "reinitialize.begun": { member: string };
   readonly "reinitialize.superseded": { by: string };
   readonly "switchover.begun": { from: string; to: string };
-  /** `to`: null where it goes to whoever is best then. */
+  /** `to` is null if the target is whichever standby is best at that time. */
   readonly "switchover.due": { from: string; to: string | null };
   readonly "switchover.not-done": { reason: string };
   readonly "switchover.appointed": { member: string };
-  /** Not the target: that one was behind, or had not pledged in time. */
+  /** Another member than the target was chosen, because the target was behind or had not pledged in time. */
   readonly "switchover.other-appointed": { member: string };
   readonly "follow.begun": { member: string; source: string };
   readonly "promotion.begun": { loss: string | null };
@@ -30,7 +34,7 @@ export interface LineFields {
   readonly "upgrade.upgrading": { member: string };
   readonly "upgrade.relinking": { tookMs: number };
   readonly "upgrade.committed": { to: number };
-  /** `pauseMs`: null where it is not known. */
+  /** `pauseMs` is the downtime, or null if it is not known. */
   readonly "upgrade.serving": { to: number; member: string; pauseMs: number | null };
   readonly "upgrade.undoing": { from: number; why: string };
   readonly "rollback.begun": { from: number; member: string };
@@ -38,16 +42,16 @@ export interface LineFields {
   readonly "handover.ceded": { site: string };
   readonly "handover.taken": { site: string };
   readonly "handover.refused": { site: string };
-  /** The primary did not stop cleanly, so nothing was offered. */
+  /** The primary did not stop cleanly, so the site switchover was not offered to the other site. */
   readonly "handover.not-offered": { member: string };
   readonly "site.gave-way": { site: string };
   readonly "member.removing": { member: string };
   readonly "member.removed": { member: string };
-  /** It stays: nobody else held every acknowledged commit. */
+  /** The member is not removed, because no other member had every acknowledged commit. */
   readonly "member.needed-as-primary": { member: string };
   readonly "member.stopping": { member: string };
   readonly "member.starting": { member: string };
-  /** An operator wanted the opposite before the operation had ended. */
+  /** An operator requested the opposite before the operation had finished, such as a start during a stop. */
   readonly "member.otherwise": { by: string };
   readonly "host-operation.cancelled": { member: string; by: string };
   readonly "host-operation.begun": {
@@ -69,28 +73,33 @@ export interface LineFields {
   readonly "authority.cancelled": { by: string } & AuthorityCancelled;
   readonly "cluster.recovering": { member: string; clusterId: string; was: string };
   readonly "cluster.member-lost": { member: string };
-  /** `isAbandoned`: who is primary, a person has to say. */
+  /** If `isAbandoned` is true, an operator has to choose the next primary. */
   readonly "cluster.recovered": { member: string; isAbandoned: boolean };
-  /** The group was recovered from one member, without it. */
+  /** The operation was abandoned when the Raft group was recovered from one member. */
   readonly "operation.left-behind": Record<string, never>;
-  /** Below feature level 7 newer operations had pushed it off the list. */
+  /**
+   * A running operation was added to the list again. Below feature level 7, newer operations had pushed it
+   * off the list.
+   */
   readonly "operation.listed-again": Record<string, never>;
 }
 
-/** A line that the rules wrote. */
+/** A log line that `apply` wrote, as a code with fields. */
 export interface CodedLine {
   readonly code: string;
   readonly fields: Readonly<Record<string, string | number | boolean | null>>;
 }
 
-/** As it stands in the log. */
+/** A line as it is stored in an operation's log. */
 export type OperationLine = { readonly atMs: number } & (
   | (CodedLine & { readonly message?: never })
-  /** It came with a command, or was written below feature level 5. */
+  /**
+   * A line is plain text if the text came with a command, or if the line was written below feature level 5.
+   */
   | { readonly message: string; readonly code?: never; readonly fields?: never }
 );
 
-/** What a line says, with every value that its sentence needs. */
+/** Creates a log line from a code and every value that the code's sentence needs. */
 export function line<Code extends LineCode>(code: Code, fields: LineFields[Code]): CodedLine {
   return { code, fields };
 }

@@ -1,6 +1,9 @@
 /**
- * The rules of each kind of operation. Two operations exclude each other if one owns a resource that the other owns or shares (`admit.ts`).
- * Claims are computed from the state and the phase, and never stored. They are answers of `apply`: a change needs a new feature level.
+ * The rules for each kind of operation. An operation claims resources, and two operations exclude each other
+ * if one owns a resource that the other owns or shares (`admit.ts`).
+ *
+ * Claims are computed from the cluster state and the operation's phase, and are never stored. They determine
+ * the outcome of `apply`, so a change to them needs a new feature level.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { rehearserOf } from "../major-upgrade/major-upgrade.ts";
@@ -8,9 +11,14 @@ import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 
 /**
- * `major`: all servers and their data, which an upgrade stops and replaces. `backups`: a server to copy, and an archive that fits it.
- * `server:ID` is owned by whoever takes that member's PostgreSQL away, and `host:ID` by its removal or an upgrade's rehearsal.
- * The others run one at a time.
+ * Something that an operation can claim.
+ *
+ * - `major` stands for all servers and their data, which a major upgrade stops and replaces.
+ * - `backups` stands for a server to copy, and a WAL archive that fits it.
+ * - `primary-role` is owned by an operation that changes the primary.
+ * - `server:ID` is owned by an operation that takes that member's PostgreSQL out of service.
+ * - `host:ID` is owned by the removal of that member, or by a trial upgrade on its host.
+ * - Each resource that starts with `the` lets only one operation of its kind run at a time.
  */
 type Resource =
   | "major"
@@ -25,34 +33,52 @@ export interface Claims {
 }
 
 interface OperationRules {
-  /** In a sentence, after "the". */
+  /** The operation's name, as it follows "the" in a sentence. */
   readonly name: string;
   claims(operation: Pick<Operation, "memberId" | "phase">, state: ClusterState): Claims;
-  /** These kinds begin despite its claims. Then it `ends` as failed, or `goes-on` and copes by itself. */
+  /**
+   * The kinds of operations that may start despite this operation's claims. With `ends`, this operation then
+   * fails. With `goes-on`, it continues and handles the situation itself.
+   */
   readonly yieldsTo?: { readonly [Kind in OperationKind]?: "ends" | "goes-on" };
-  /** A sentence for whoever it holds back, with ID and MEMBER to fill in. Null: it soon ends by itself, also if its member is lost. */
+  /**
+   * A sentence that tells the caller of a blocked operation how to end this one. It may contain the
+   * placeholders ID and MEMBER. Null if this operation soon finishes by itself, even if its member is lost.
+   */
   readonly wayOut: string | null;
-  /** Like a failover, it begins whatever runs. */
+  /** If set, the operation starts regardless of other operations, as a failover does. */
   readonly neverAsks?: true;
-  /** Its member's supervisor can stop the work. */
+  /** If set, the supervisor of the operation's member can stop the work when the operation is cancelled. */
   readonly isCancellableWork?: true;
-  /** It reads backups or the archive, or changes which of them are needed. So none expires meanwhile. */
+  /**
+   * If set, the operation reads backups or the WAL archive, or changes which of them are needed. So no backup
+   * expires while it runs.
+   */
   readonly readsBackups?: true;
-  /** It fails when this site gives way to the other one. */
+  /** If set, the operation fails when this site is demoted to a standby cluster of the other site. */
   readonly needsPrimary?: true;
 }
 
-/** The phase in which a restart asks for its next member. A stored phase may be a member's name, which has no space. */
+/**
+ * The phase with which a rolling restart asks to be admitted for its next member. It contains a space,
+ * because a stored phase may be a member's name, which has no space.
+ */
 export const NEXT_STEP = "next step";
 
-/** The phase of an adoption from the promotion to the first clone. */
+/**
+ * The phase of `restore-adopt` from the promotion of the restored data until the first clone of it is
+ * complete. In this phase, one member has the only copy of that data.
+ */
 export const ONLY_COPY = "cloning";
 
 const CANCEL = "'guacamole operation cancel ID' ends it.";
 const CANCEL_EARLY =
   "Until the primary shuts down, 'guacamole operation cancel ID' ends it, unless that primary holds a lease (as with async durability).";
 
-/** The rules of work that reads backups or the archive on one host, and that cannot outlast a change of the major. */
+/**
+ * The rules for operations that read backups or the WAL archive on one host, and that cannot outlast a change
+ * of PostgreSQL's major version.
+ */
 const OF_RESTORE: Omit<OperationRules, "name"> = {
   claims: ({ memberId }) => ({ shares: ["major", `host:${memberId}`] }),
   yieldsTo: { remove: "ends" },
@@ -64,7 +90,8 @@ const OF_RESTORE: Omit<OperationRules, "name"> = {
 export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = {
   initialize: {
     name: "initialization",
-    // Once there is a primary, another member can take over.
+    // Once there is a primary, the operation does not claim its member's server, because another member can
+    // take over.
     claims: ({ memberId }, { reign }) => ({
       shares: reign === null ? ["major", `server:${memberId}`] : ["major"],
     }),
@@ -82,7 +109,8 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   },
   handover: {
     name: "handover",
-    // Once it is taken, it only waits for the other site, which may be lost.
+    // Once the other site has taken over, the operation only waits for that site, which may be lost. So it
+    // owns nothing in that phase.
     claims: ({ phase }) =>
       phase === "taken"
         ? { shares: ["major"] }
@@ -103,7 +131,7 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   upgrade: {
     name: "upgrade",
     claims: upgradeClaims,
-    // It is undone if it needs the member.
+    // A removal may start during an upgrade. If the upgrade needs the removed member, the upgrade is undone.
     yieldsTo: { rollback: "ends", remove: "goes-on" },
     wayOut: "Until the new data is the cluster's, 'guacamole operation cancel ID' ends it.",
   },
@@ -118,7 +146,8 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   reinitialize: {
     name: "new clone",
     claims: ({ memberId }) => ({ owns: [`server:${memberId}`], shares: ["major"] }),
-    // A clone may wait for a primary that only restored data brings back.
+    // A clone yields to `restore-adopt`, because it may be waiting for a primary that only the restored data
+    // can bring back.
     yieldsTo: { remove: "ends", stop: "ends", "restore-adopt": "goes-on" },
     wayOut: CANCEL,
   },
@@ -151,7 +180,8 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   start: {
     name: "start",
     claims: ({ memberId }) => ({ shares: ["major", `server:${memberId}`] }),
-    // A server that does not start is cloned or removed.
+    // A start yields to a new clone and to a removal, because these are the remedies for a server that does
+    // not start.
     yieldsTo: { stop: "ends", reinitialize: "ends", remove: "ends" },
     wayOut: "'guacamole member stop MEMBER' ends it.",
   },
@@ -164,7 +194,7 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   backup: {
     name: "backup",
     claims: ({ memberId }) => ({ shares: ["backups", `host:${memberId}`] }),
-    // If the servers stop under it, it only fails, and is made again.
+    // A backup yields to an upgrade. If the servers stop during the backup, it merely fails and is repeated.
     yieldsTo: { remove: "ends", upgrade: "goes-on" },
     wayOut: CANCEL,
     isCancellableWork: true,
@@ -179,11 +209,12 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   },
   restore: { ...OF_RESTORE, name: "restore" },
   "restore-find": { ...OF_RESTORE, name: "search of the WAL" },
-  // It runs for as long as the copy exists, so that `status` shows it.
+  // This operation runs for as long as the temporary copy exists, so that `guacamole status` shows the copy.
   "restore-open": { ...OF_RESTORE, name: "temporary copy" },
   "restore-adopt": {
     name: "adoption of restored data",
-    // If its host is lost after the promotion, the restore is repeated on another member, and this one is cloned.
+    // After the promotion, the operation does not claim its member's server. If that host is then lost, the
+    // restore is repeated on another member, and the lost member must be able to get a new clone.
     claims: ({ memberId, phase }) => ({
       shares: phase === ONLY_COPY ? ["major"] : ["major", `server:${memberId}`],
     }),
@@ -199,12 +230,17 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   },
 };
 
-/** After its commit or undo an upgrade waits for a primary that accepts writes. That may need a clone, a start or a restore. */
+/**
+ * Returns the claims of a major upgrade or its rollback. After the upgrade is committed or undone, it waits
+ * for a primary that accepts writes. That may need a clone, a start or a restore, so the upgrade does not own
+ * `major` in those phases.
+ */
 function upgradeClaims(
   { phase }: Pick<Operation, "phase">,
   { upgrade, switchover, reign }: ClusterState,
 ): Claims {
-  // A trial only reads, and a rehearsal may take hours. Its copy needs the spare room of one host.
+  // A check or a trial upgrade only reads the cluster's data, and a trial upgrade may take hours, so neither
+  // owns `major`. The trial's copy needs the free disk space of one host.
   if (upgrade?.goal === "check" || upgrade?.goal === "rehearse") {
     if (phase !== "rehearsing") return { owns: ["the upgrade"] };
     const id = rehearserOf(upgrade);

@@ -1,4 +1,4 @@
-/** Long work in the cluster state: started, reported, ended. */
+/** Adds long-running operations to the cluster state, records their progress, and closes them. */
 
 import type { MemberId } from "../../base/ids.ts";
 import { JOBS } from "../backup/job-records.ts";
@@ -7,11 +7,17 @@ import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 import type { CodedLine, OperationLine } from "./operation-lines.ts";
 
-/** From this feature level on operations exclude each other by claims, and a running one stays on the list. */
+/**
+ * From this feature level on, operations exclude each other by their claims, and a running operation is never
+ * removed from the list.
+ */
 export const CLAIMS_LEVEL = 7;
 
 const OPERATIONS_MAX = 50;
-/** Backups and rehearsals come by schedule, and must not push all other operations out. */
+/**
+ * How many finished backups are retained in the list, and how many finished restore tests. Both run on a
+ * schedule, and must not push all other operations out of the list.
+ */
 const JOBS_KEPT = 10;
 const OPERATION_LOG_MAX = 100;
 
@@ -24,7 +30,10 @@ export interface NewOperation {
   readonly line: CodedLine;
 }
 
-/** Adds a running operation without asking: handlers call `admit`. The oldest ended ones are removed. */
+/**
+ * Adds a running operation, and removes the oldest finished ones if the list is full. This function does not
+ * check for conflicts, so command handlers call `admit` instead.
+ */
 export function beginOperation(state: ClusterState, command: Command, begun: NewOperation): ClusterState {
   const operation: Operation = {
     id: begun.id,
@@ -51,7 +60,10 @@ function at({ atMs }: Command, said: CodedLine | string): OperationLine {
   return typeof said === "string" ? { atMs, message: said } : { atMs, ...said };
 }
 
-/** Sets the next phase of an operation, and adds a line to its log. @param said a text only if it came with the command. */
+/**
+ * Sets the next phase of an operation, and adds a line to its log.
+ * @param said may be plain text only if the text came with the command.
+ */
 export function logOperation(
   state: ClusterState,
   command: Command,
@@ -67,7 +79,7 @@ export function logOperation(
   return { ...state, operations };
 }
 
-/** Ends an operation, with a last line in its log. */
+/** Marks an operation as succeeded or failed, and adds a last line to its log. */
 export function closeOperation(
   state: ClusterState,
   command: Command,
@@ -82,17 +94,23 @@ export function closeOperation(
   return { ...logged, operations };
 }
 
-/** An operation has the id of the command that began it. Undefined: none is stored. */
+/**
+ * Returns the operation with this id, or undefined if none is stored. An operation has the id of the command
+ * that started it.
+ */
 export function operationById(state: ClusterState, id: string | undefined): Operation | undefined {
   return state.operations.find((operation) => operation.id === id);
 }
 
-/** Whether this operation exists and has not ended. A log may use an id twice, so the first with that id does not tell. */
+/**
+ * Checks whether an operation with this id is running. The Raft log may use an id twice, so it is not enough
+ * to check the first operation with that id.
+ */
 export function isRunning(state: ClusterState, operationId: string): boolean {
   return state.operations.some(({ id, status }) => id === operationId && status === "running");
 }
 
-/** The running operations of these kinds that are about this member. */
+/** Returns the running operations of these kinds that concern this member. */
 export function runningOn(
   state: ClusterState,
   id: MemberId,
@@ -103,7 +121,7 @@ export function runningOn(
   );
 }
 
-/** Ends these operations as failed. */
+/** Marks these operations as failed. */
 export function closeOperations(
   state: ClusterState,
   command: Command,

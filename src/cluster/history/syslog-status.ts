@@ -1,13 +1,17 @@
+/** A member's report on forwarding the audit trail to syslog. */
 export interface SyslogStatus {
-  /** The address of the daemon, as configured. */
+  /** The address of the syslog daemon, as configured. */
   readonly target: string;
-  /** Why nothing can be sent now. Null: it works. */
+  /** Why no message can be sent at the moment. Null if sending works. */
   readonly problem: string | null;
-  /** Refusals that wait to be sent. Changes are read from the trail when it is their turn. */
+  /**
+   * The number of entries, such as refusals, that wait in memory to be sent. Committed changes are not
+   * included, because they are read from the audit trail when they are sent.
+   */
   readonly waiting: number;
   /**
-   * The maximum number of entries that were never sent since the process started: the queue was full, or the trail
-   * had dropped them.
+   * An upper bound for the number of entries that were never sent since the process started, because the
+   * queue was full or the audit trail had already dropped them.
    */
   readonly lost: number;
 }

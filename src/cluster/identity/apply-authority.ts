@@ -1,4 +1,7 @@
-/** Replaces the cluster's CA step by step. Operators can hold and cancel it. */
+/**
+ * Applies the commands of a CA rotation, which replaces the cluster's CA step by step. Operators can hold,
+ * resume and cancel the rotation.
+ */
 
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -10,7 +13,10 @@ import type { ClusterState } from "../state.ts";
 import { type AuthorityChange, authorityPhase, nextAuthorityStep } from "./authority-change.ts";
 import { withoutOther } from "./trusted-authorities.ts";
 
-/** From here on the members start to trust both CAs; the new one signs nothing for them yet. */
+/**
+ * Starts a CA rotation. The members begin to trust both CAs, but the new CA does not sign their certificates
+ * yet.
+ */
 export function replaceAuthority(
   state: ClusterState,
   command: Command,
@@ -26,7 +32,7 @@ export function replaceAuthority(
   });
   if (!begun.ok) return begun.error;
   if (isPasswordFrozen(state)) return refuse(state, "password-unshared");
-  // The new CA was made for the replacement of another one.
+  // The new CA was created as the successor of a CA that is not the present one.
   if (state.authority.certificatePem !== change.presentPem) return refuse(state, "stale-generation");
   const authorityChange: AuthorityChange = {
     operationId,
@@ -42,7 +48,7 @@ export function replaceAuthority(
   );
 }
 
-/** The leader has seen that every member is ready for the next step. */
+/** Moves the rotation to its next step, after the leader has seen that every member is ready for it. */
 export function advanceAuthority(
   state: ClusterState,
   command: Command,
@@ -74,7 +80,10 @@ function forget(state: ClusterState, command: Command, change: AuthorityChange):
   return accept(closed, event(command, "authority.replaced", { operation: operationId, ...fields }));
 }
 
-/** The other CA signs from now on. Unused join tokens name the old one, so they expire. */
+/**
+ * Swaps the two CAs, so that the other CA signs from now on. Unused join tokens name the CA that signed
+ * before, so they are removed, and `ended` counts them.
+ */
 function swap(
   state: ClusterState,
   change: AuthorityChange,
@@ -95,7 +104,10 @@ function swap(
   return { swapped, ended: state.joinTokens.length - joinTokens.length };
 }
 
-/** An operator holds, resumes or cancels the replacement. After certificates have been signed, it is undone by the same steps. */
+/**
+ * Holds, resumes or cancels the rotation for an operator. Once the new CA has begun to sign, a cancellation
+ * swaps the CAs back and goes through the same steps.
+ */
 export function steerAuthority(
   state: ClusterState,
   command: Command,

@@ -1,11 +1,11 @@
-/** Tokens of the API: created, revoked, and their last use. */
+/** Applies the commands that create and revoke API tokens, and that record a token's last use. */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ApiToken, ClusterState } from "../state.ts";
 
 export const TOKENS_MAX = 1000;
 
-/** Adds a token. Expired ones make room. */
+/** Adds a token, and removes the expired tokens, so that they do not count towards the limit. */
 export function createToken(
   state: ClusterState,
   command: Command,
@@ -35,7 +35,10 @@ export function createToken(
   );
 }
 
-/** Revokes any token, also the last one: the Unix socket on each member's host always works. */
+/**
+ * Revokes a token. Even the last token may be revoked, because the Unix socket on each member's host always
+ * works.
+ */
 export function revokeToken(
   state: ClusterState,
   command: Command,
@@ -53,7 +56,7 @@ export function revokeToken(
   );
 }
 
-/** Records the last use of a token, without an event. Members report it once an hour at most. */
+/** Records the last use of a token, without an event. Members report a token's use at most once an hour. */
 export function noteTokenUse(
   state: ClusterState,
   command: Command,
@@ -65,7 +68,7 @@ export function noteTokenUse(
   return accept({ ...state, tokens: state.tokens.map((each) => (each.id === token.id ? used : each)) });
 }
 
-/** Whether a token has expired at this time. */
+/** Checks whether a token has expired at the given time. */
 export function isExpired({ expiresAtMs }: ApiToken, wallMs: number): boolean {
   return expiresAtMs !== undefined && wallMs >= expiresAtMs;
 }

@@ -1,54 +1,77 @@
-/** The replacement of the cluster's CA, as part of the cluster state (`roadmap/0012-certificates.md`). */
+/**
+ * The part of the cluster state that describes a CA rotation, which replaces the cluster's CA
+ * (`roadmap/0012-certificates.md`).
+ */
 
-/** Two CAs, which all members trust. `ClusterState.authority` is always the one that signs. */
+/**
+ * A CA rotation in progress, during which the members trust two CAs. `ClusterState.authority` is always the
+ * CA that signs.
+ */
 export interface AuthorityChange {
   readonly operationId: string;
-  /** `trust`: members start to trust the other one. `sign`: they get new certificates, and the other one will be dropped. */
+  /**
+   * In the step `trust`, the members start to trust the CA `other`. In the step `sign`, they get new
+   * certificates, and `other` will be dropped.
+   */
   readonly step: "trust" | "sign";
-  /** The one that does not sign: first the new one, later the old one. */
+  /**
+   * The CA that does not sign: first the new CA, and in the step `sign` the old one. After a cancellation it
+   * is the new CA again.
+   */
   readonly other: CertificateAuthority;
-  /** SHA-256 of the certificate of the signing CA, hexadecimal; and of the other one. */
+  /**
+   * The SHA-256 of the signing CA's certificate, in hexadecimal. `otherFingerprint` is the same for `other`.
+   */
   readonly fingerprint: string;
   readonly otherFingerprint: string;
-  /** An operator holds the replacement: no further step starts. Absent: nobody does. */
+  /** True while an operator holds the rotation, so that no further step starts. */
   readonly isHeld?: true;
-  /** An operator cancelled it after certificates had been signed: the old CA signs again. Absent: it was not cancelled. */
+  /**
+   * The operator who cancelled the rotation after the new CA had begun to sign, so that the old CA signs
+   * again. Absent if the rotation was not cancelled.
+   */
   readonly cancelledBy?: string;
 }
 
 /**
- * `back`: it was cancelled after certificates had been signed. Each step occurs once per replacement, although the same CA may sign in
- * two of them.
+ * The step of a rotation. `back` is the rollback after a cancellation in the step `sign`. Each step occurs at
+ * most once in a rotation, although the same CA may sign in two of them.
  */
 export type AuthorityStep = AuthorityChange["step"] | "back";
 
-/** The present step, as members report that they know it. */
+/** Returns the present step, in the form in which members report it. */
 export function authorityStep({ step, cancelledBy }: AuthorityChange): AuthorityStep {
   return cancelledBy === undefined ? step : "back";
 }
 
 /**
- * The step after every member has completed the present one. Each has its own name, so that a decision from just before a cancellation
- * cannot drop the CA of everybody's certificates.
+ * What follows once every member has completed a step. Each transition has a distinct name, so that a
+ * decision from just before a cancellation cannot drop the CA that has signed everybody's certificates.
  */
 const NEXT = { trust: "sign", sign: "forget", back: "give-up" } as const;
 
-/** `forget`: the old CA is dropped. `give-up`: the old one stays, and the new one is dropped. */
+/**
+ * A transition of a rotation. `sign` swaps the CAs, `forget` drops the old CA, and `give-up` keeps the old CA
+ * and drops the new one.
+ */
 export type AuthorityAdvance = (typeof NEXT)[AuthorityStep];
 
-/** The next step, once no member has to be waited for. */
+/** Returns the transition that follows once every member has completed the present step. */
 export function nextAuthorityStep(change: AuthorityChange): AuthorityAdvance {
   return NEXT[authorityStep(change)];
 }
 
-/** The phase of the operation, while no member is waited for. */
+/** Returns the phase that the operation shows while it waits for no unresponsive member. */
 export function authorityPhase({ isHeld, cancelledBy, step }: AuthorityChange): string {
   if (isHeld === true) return "held";
   if (cancelledBy !== undefined) return "going-back";
   return step === "trust" ? "trusting" : "signing";
 }
 
-/** Signs the certificates of members. The key is replicated, so that every leader can admit a new member. */
+/**
+ * The CA that signs the members' certificates. Its key is replicated, so that every leader can admit a new
+ * member.
+ */
 export interface CertificateAuthority {
   readonly certificatePem: string;
   readonly privateKeyPem: string;

@@ -1,26 +1,41 @@
-/** What a member reports of its certificates. */
+/** What a member reports about its certificates. */
 import type { AuthorityStep } from "./authority-change.ts";
 import type { OwnTlsInUse } from "./own-tls.ts";
 
-/** Milliseconds since 1970. */
+/** A member's status of its certificates. All times are milliseconds since 1970. */
 export interface CertificatesStatus {
   readonly memberEndsAtMs: number;
-  /** The certificate that the API shows: a configured one, or the member's. */
+  /**
+   * When the certificate that the API presents expires. That is the custom certificate if there is one, and
+   * otherwise the member's.
+   */
   readonly apiEndsAtMs: number;
   readonly authorityEndsAtMs: number;
   /** Problems that a person must solve, one sentence each. */
   readonly problems: readonly string[];
   /**
-   * SHA-256 of the CAs that both the member and its PostgreSQL accept now. A CA that is only on disk does not count.
-   * Absent: not known yet, or an older release.
+   * The SHA-256 of each CA that both the member and its PostgreSQL accept now. A CA that is only on disk is
+   * not listed. Absent if this is not known yet, or if the member runs an older release.
    */
   readonly trusted?: readonly string[];
-  /** SHA-256 of the CA that signed the certificate in use. Absent: as above. */
+  /**
+   * The SHA-256 of the CA that signed the certificate in use. Absent if this is not known yet, or if the
+   * member runs an older release.
+   */
   readonly issuer?: string;
-  /** The step of the CA's replacement that the member knew when it made the status. Absent: there was no replacement. */
+  /**
+   * The step of the CA rotation that the member knew when it created this status. Absent if there was no
+   * rotation.
+   */
   readonly step?: AuthorityStep;
-  /** PostgreSQL refuses all certificates up to this value of `ClusterState.revocationCount`. Absent: none. */
+  /**
+   * The value of `ClusterState.revocationCount` up to which PostgreSQL refuses all revoked certificates.
+   * Absent if it refuses none.
+   */
   readonly revocations?: number;
-  /** Absent: no host has certificates of the owner's for PostgreSQL, or it is not known. */
+  /**
+   * The custom certificate and client CAs that this host's PostgreSQL uses. Absent if no host has any, or if
+   * they are not known.
+   */
   readonly postgres?: OwnTlsInUse;
 }

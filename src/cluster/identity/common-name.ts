@@ -1,15 +1,15 @@
 import { type MemberId, parseMemberId } from "../../base/ids.ts";
 import { err, type Result } from "../../base/result.ts";
 
-/** The prefix of the common name in members' certificates. The id follows. */
+/** The prefix of the common name in a member's certificate. The member's id follows it. */
 export const MEMBER_NAME_PREFIX = "guacamole-member-";
 
-/** The common name in a member's certificate, which `pg_ident.conf` maps and other members check. */
+/** Returns the common name in a member's certificate, which `pg_ident.conf` maps and other members check. */
 export function commonNameOf(memberId: MemberId): string {
   return `${MEMBER_NAME_PREFIX}${memberId}`;
 }
 
-/** The member with this common name, or why there is none. */
+/** Returns the id of the member with this common name, or an error if the name is not a member's. */
 export function memberIdOf(commonName: string): Result<MemberId, string> {
   if (!commonName.startsWith(MEMBER_NAME_PREFIX)) return err(`'${commonName}' is not a member's common name`);
   return parseMemberId(commonName.slice(MEMBER_NAME_PREFIX.length));

@@ -1,70 +1,82 @@
 /**
- * Settings for callers of the API that others identify: OpenID Connect providers, whose signed tokens name a person or a program and
- * its groups, and CAs of client certificates (`roadmap/0014-identity.md`).
+ * The settings for API callers that an external party identifies (`roadmap/0014-identity.md`). That party is
+ * either an OpenID Connect provider, whose signed tokens name a person or a program and its groups, or a CA
+ * of client certificates.
  */
 import { certificatesIn } from "../../base/pem.ts";
 
 export interface IdentitySpec {
   readonly providers: readonly IdentityProvider[];
-  /** Absent: client certificates are not accepted. */
+  /** If absent, client certificates are not accepted. */
   readonly clientCertificates?: ClientCertificates;
 }
 
-/** Which client certificates are accepted, and their scopes. */
+/** Which client certificates the API accepts, and which scopes they get. */
 export interface ClientCertificates {
-  /** PEM of one or more trusted CAs. */
+  /** One or more trusted CAs, in PEM. */
   readonly authorities: string;
-  /** Every matching rule gives its scope. */
+  /** A certificate gets the scope of every rule that it matches. */
   readonly scopes: readonly CertificateRule[];
-  /** SHA-256 (of the DER form, lower-case hexadecimal) of blocked certificates. Absent: none. */
+  /**
+   * The SHA-256 of each blocked certificate, of its DER form and in lower-case hexadecimal. If absent, no
+   * certificate is blocked.
+   */
   readonly blocked?: readonly string[];
 }
 
-/** A certificate with this value in this attribute gives the scope. */
+/** A rule that gives a scope to the certificates that have `value` in `attribute`. */
 export interface CertificateRule {
   readonly attribute: CertificateAttribute;
   readonly value: string;
   readonly scope: Scope;
 }
 
-/** Of the subject: `cn`, `o`, `ou`. Of the alternative names: `email`, `dns`, `uri`. `sha256`: one certificate. */
+/**
+ * The attributes that a rule can match. `cn`, `o` and `ou` are parts of the subject. `email`, `dns` and `uri`
+ * are alternative names. `sha256` identifies one certificate.
+ */
 export const CERTIFICATE_ATTRIBUTES = ["cn", "o", "ou", "email", "dns", "uri", "sha256"] as const;
 export type CertificateAttribute = (typeof CERTIFICATE_ATTRIBUTES)[number];
 
 export interface IdentityProvider {
-  /** For people; unique. */
+  /** The provider's unique name, which is shown to people. */
   readonly name: string;
-  /** Exactly as in the tokens (`iss`). Unique. */
+  /** The issuer, exactly as in the tokens' claim `iss`. No two providers have the same issuer. */
   readonly issuer: string;
-  /** A token must be for one of these (`aud`). */
+  /** The accepted audiences. A token must name one of them in its claim `aud`. */
   readonly audiences: readonly string[];
-  /** The address of its keys. Absent: the discovery document names it. */
+  /** The URL of the provider's signing keys. If absent, the URL is taken from the discovery document. */
   readonly jwksUri?: string;
-  /** PEM of the CA of the provider's server. Absent: the CAs of each member's system. */
+  /**
+   * The CA of the provider's HTTPS server, in PEM. If absent, each member uses the CAs of its operating
+   * system.
+   */
   readonly caCertificate?: string;
   readonly algorithms: readonly SigningAlgorithm[];
-  /** The allowed difference between the clocks of provider and member. */
+  /** The allowed difference between the clocks of the provider and a member. */
   readonly clockToleranceSeconds: number;
-  /** Older tokens are refused, even if they have not expired. */
+  /** The maximum age of a token. Older tokens are refused, even if they have not expired. */
   readonly maxAgeSeconds: number;
-  /** The claim with a readable name (`preferred_username`). Absent: only the subject is shown. */
+  /**
+   * The claim that holds a readable name, such as `preferred_username`. If absent, only the subject is shown.
+   */
   readonly nameClaim?: string;
-  /** Every matching rule gives its scope. */
+  /** A token gets the scope of every rule that it matches. */
   readonly scopes: readonly ScopeRule[];
-  /** Blocked subjects. Absent: none. */
+  /** The subjects (`sub`) whose tokens are refused. If absent, no subject is blocked. */
   readonly blockedSubjects?: readonly string[];
 }
 
-/** A token with this value in this claim gives the scope. */
+/** A rule that gives a scope to the tokens that have `value` in `claim`. */
 export interface ScopeRule {
-  /** The claim's name, or a path with dots: `realm_access.roles`. */
+  /** The claim's name, or a path with dots such as `realm_access.roles`. */
   readonly claim: string;
-  /** The claim's value, or an item of its list. */
+  /** The value that the claim must have, or must contain if it is a list. */
   readonly value: string;
   readonly scope: Scope;
 }
 
-/** Asymmetric algorithms: whoever can verify a token cannot create one. */
+/** The supported algorithms. All are asymmetric, so whoever can verify a token cannot create one. */
 export type SigningAlgorithm = `${"RS" | "PS" | "ES"}${"256" | "384" | "512"}` | "Ed25519" | "EdDSA";
 
 export const IDENTITY_DEFAULTS = {
@@ -75,12 +87,15 @@ export const IDENTITY_DEFAULTS = {
 
 export const PROVIDERS_MAX = 10;
 
-/** The trusted providers, in the order in which they were set. */
+/** Returns the trusted providers, in the order in which they were set. */
 export function providersOf(spec: { readonly identity?: IdentitySpec }): readonly IdentityProvider[] {
   return spec.identity?.providers ?? [];
 }
 
-/** The stored form. Null: there are neither providers nor client certificates. */
+/**
+ * Returns the settings in the form that the spec stores, or null if there are neither providers nor client
+ * certificates.
+ */
 export function identityWith(
   providers: readonly IdentityProvider[],
   clientCertificates: ClientCertificates | undefined,
@@ -89,7 +104,10 @@ export function identityWith(
   return { providers, ...(clientCertificates === undefined ? {} : { clientCertificates }) };
 }
 
-/** What is wrong with the providers, in a sentence, and where. Null: nothing. */
+/**
+ * Returns the first invalid field of the providers, with what is wrong with it. Returns null if all providers
+ * are valid.
+ */
 export function validateProviders(
   providers: readonly IdentityProvider[],
 ): { readonly field: string; readonly flaw: string } | null {
@@ -112,7 +130,7 @@ function flawBeside({ name, issuer }: IdentityProvider, others: readonly Identit
 function validateProvider({ issuer, jwksUri, caCertificate }: IdentityProvider) {
   const wrongIssuer = validateUrl(issuer);
   if (wrongIssuer !== null) return { field: "issuer", flaw: wrongIssuer };
-  // The author of a change is `issuer#subject`, which must be unambiguous.
+  // The author of a change is recorded as `issuer#subject`, which must be unambiguous.
   if (/[#?]/.test(issuer)) return { field: "issuer", flaw: "must have no query and no fragment" };
   const wrongUri = jwksUri === undefined ? null : validateUrl(jwksUri);
   if (wrongUri !== null) return { field: "jwksUri", flaw: wrongUri };
@@ -121,17 +139,23 @@ function validateProvider({ issuer, jwksUri, caCertificate }: IdentityProvider) 
   return null;
 }
 
-/** The certificates of a text without anything around them. A text without certificates is returned unchanged, and refused later. */
+/**
+ * Returns only the PEM certificates in a text, without anything around them. A text without certificates is
+ * returned unchanged, and is refused later.
+ */
 export function plainCertificates(text: string): string {
   if (PEM_CERTIFICATES.test(text)) return text;
   const certificates = certificatesIn(text);
   return certificates.ok ? certificates.value.join("") : text;
 }
 
-/** One or more certificates, and nothing else. */
+/** Matches a text that has one or more PEM certificates, and nothing else. */
 export const PEM_CERTIFICATES = /^\s*(?:-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\s*)+$/;
 
-/** Why keys are not downloaded from this address: somebody could replace them on the way. Null: they are. */
+/**
+ * Returns why keys must not be downloaded from this URL, or null if they may. Without TLS, somebody could
+ * replace the keys in transit.
+ */
 export function validateUrl(text: string): string | null {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || /[\s\p{Cc}]/u.test(text)) return "must be a URL";
@@ -144,7 +168,10 @@ function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "[::1]" || /^127\.\d+\.\d+\.\d+$/.test(hostname);
 }
 
-/** The author of a change for the cluster state. No token's id looks like this, and no two issuers give the same author. */
+/**
+ * Returns the author that the cluster state records for a provider's subject. No API token's id looks like
+ * this, and no two issuers give the same author.
+ */
 export function authorOf(issuer: string, subject: string): string {
   return `${issuer}#${subject}`;
 }
@@ -152,23 +179,23 @@ export function authorOf(issuer: string, subject: string): string {
 const CERTIFICATE_AUTHOR = "x509:";
 
 /**
- * The author for a certificate: the names of its subject and its issuer, which no two certificates of different owners share (RFC 5280
- * §4.1.2.6).
+ * Returns the author for a client certificate. It consists of the names of the subject and the issuer, which
+ * no two certificates of different holders share (RFC 5280 §4.1.2.6).
  */
 export function authorByCertificate(subject: string, issuer: string): string {
   return `${CERTIFICATE_AUTHOR}${subject}<${issuer}`;
 }
 
-/** Whether the author was identified by a certificate. */
+/** Checks whether the author was identified by a client certificate. */
 export function isCertificateAuthor(by: string): boolean {
   return by.startsWith(CERTIFICATE_AUTHOR);
 }
 
-/** Whether the author was identified by an identity provider or a client certificate. */
+/** Checks whether the author was identified by an identity provider or a client certificate. */
 export function isIdentityAuthor(by: string): boolean {
   return /^https?:\/\//.test(by) || isCertificateAuthor(by);
 }
 
-/** The scope of a token. `api/http/access.ts` says what each includes. */
+/** The scope of a token. `api/http/access.ts` defines what each scope includes. */
 export type Scope = (typeof SCOPES)[number];
 export const SCOPES = ["health", "viewer", "operator", "access", "dba", "admin"] as const;

@@ -1,19 +1,26 @@
-/** The owner's files for PostgreSQL's port, as a member has read them. */
+/**
+ * The custom TLS files for PostgreSQL's port, which `guacamole.toml` names, in the form in which a member has
+ * read them.
+ */
 import type { CertificatePath, OwnTls } from "./own-tls.ts";
 
+/** The custom certificate chain and key that PostgreSQL is to present. */
 export type Shown = NonNullable<OwnTls["shown"]> & {
   readonly endsAtMs: number;
   readonly path: CertificatePath;
 };
 
+/**
+ * The custom CAs of PostgreSQL's clients, with their revocation lists. `cover` is null without such lists.
+ */
 export type Clients = NonNullable<OwnTls["clients"]> & { readonly cover: ListsCover | null };
 
-/** What revocation lists cover. */
+/** Which CAs the revocation lists cover, and for which periods. */
 export interface ListsCover {
-  /** The names of the CAs without a list. */
+  /** The names of the CAs that have no revocation list. */
   readonly unlisted: readonly string[];
-  /** For each CA that has lists, when each of them is valid. */
+  /** For each CA that has revocation lists, the validity period of each list. */
   readonly spans: readonly (readonly { readonly startsAtMs: number; readonly endsAtMs: number }[])[];
-  /** When the first CA's last list expires. Null: none does. */
+  /** The earliest time at which some CA's last list expires. Null if that never happens. */
   readonly endsAtMs: number | null;
 }

@@ -1,54 +1,77 @@
-/** The owner's certificate and CAs on PostgreSQL's port (`roadmap/0012-certificates.md`). */
+/**
+ * Custom TLS on PostgreSQL's port: a server certificate and client CAs that the user supplies instead of, or
+ * besides, those of the cluster's CA (`roadmap/0012-certificates.md`). The manual calls them "your own
+ * certificates", and stored and sent fields spell them `own`.
+ */
 import type { ClusterState } from "../state.ts";
 
-/** Below it members may run a release that knows no password. */
+/**
+ * The feature level that custom TLS needs. Below it, members may run a release that does not know the
+ * members' replication password.
+ */
 export const FEATURE_LEVEL_OF_OWN_TLS = 6;
 
-/** The contents of a host's files, as the member gives them to its supervisor. An absent part stays as it is; null: there is none. */
+/**
+ * The contents of a host's custom TLS files, as the member sends them to its supervisor. The supervisor
+ * leaves an absent part unchanged, and removes a part that is null.
+ */
 export interface OwnTls {
-  /** The certificate comes first, then those that lead to its CA. */
+  /**
+   * The certificate chain that PostgreSQL presents, with its key. The server's certificate comes first,
+   * followed by those that lead to its CA.
+   */
   readonly shown?: { readonly certificatePem: string; readonly privateKeyPem: string } | null;
+  /**
+   * The CAs that PostgreSQL trusts for client certificates besides the cluster's, with their revocation
+   * lists.
+   */
   readonly clients?: {
     readonly caPem: string;
     readonly revocationsPem: string | null;
-    /** As in `OwnTlsInUse`. */
+    /** The earliest time at which some CA's last revocation list expires. Absent if that never happens. */
     readonly listsEndAtMs?: number;
   } | null;
-  /** What members prove themselves with, besides their certificates, where a server asks for it. */
+  /**
+   * The replication password with which members authenticate, in addition to their certificates, to a server
+   * that asks for it.
+   */
   readonly memberPassword?: string;
 }
 
-/** What PostgreSQL's files have of the owner's. */
+/** The custom certificate and CAs that are in PostgreSQL's TLS files. */
 export interface OwnTlsInUse {
-  /** Null: PostgreSQL shows the member's certificate. */
+  /** The custom certificate that PostgreSQL presents. Null if it presents the member's certificate. */
   readonly shown: {
     readonly issuer: string;
     readonly endsAtMs: number;
     readonly path?: CertificatePath;
   } | null;
-  /** The CAs that it trusts for clients besides the cluster's. */
+  /** The CAs that PostgreSQL trusts for clients besides the cluster's. */
   readonly clientAuthorities: readonly { readonly sha256: string; readonly endsAtMs: number }[];
-  /** It refuses what those have revoked. */
+  /** Whether PostgreSQL has revocation lists of the custom client CAs. */
   readonly hasClientRevocations: boolean;
-  /** When the first CA's last list expires. Absent: none does. */
+  /** The earliest time at which some CA's last revocation list expires. Absent if that never happens. */
   readonly listsEndAtMs?: number;
 }
 
 export const NO_OWN_TLS: OwnTlsInUse = { shown: null, clientAuthorities: [], hasClientRevocations: false };
 
-/** Whether any member's PostgreSQL asks the others for their password. */
+/** Checks whether any member's PostgreSQL asks the other members for the replication password. */
 export function isPasswordAsked({ members }: Pick<ClusterState, "members">): boolean {
   return members.some(({ asksPassword }) => asksPassword === true);
 }
 
-/** What a client needs of the certificates that a server shows. */
+/** What a client needs to verify the certificate chain that a server presents. */
 export interface CertificatePath {
-  /** The CA that a client has to trust. A null key: the certificates do not name it. */
+  /** The CA that a client has to trust. `keyId` is null if the certificates do not name the CA's key. */
   readonly root: { readonly name: string; readonly keyId: string | null };
-  /** The hosts that the server's certificate names, in lower case. Absent: a supervisor of release 0.4.0. */
+  /**
+   * The hosts that the server's certificate names, in lower case. Absent if the supervisor runs release
+   * 0.4.0.
+   */
   readonly names?: readonly string[];
-  /** From when on the server's certificate and its intermediate CAs are all valid. */
+  /** The time from which the server's certificate and its intermediate CAs are all valid. */
   readonly startsAtMs: number;
-  /** When the first intermediate CA expires. Null: there is none. */
+  /** When the first intermediate CA expires. Null if there is no intermediate CA. */
   readonly intermediatesEndAtMs: number | null;
 }

@@ -1,14 +1,14 @@
-/** Which CAs are trusted while the cluster's CA is being replaced, and what the replacement waits for. */
+/** Which CAs are trusted during a CA rotation, and what the rotation waits for. */
 
 import type { RoleCertificate } from "../roles/role-certificate.ts";
 import type { ClusterState } from "../state.ts";
 import { type AuthorityChange, authorityStep, type CertificateAuthority } from "./authority-change.ts";
 import type { CertificatesStatus } from "./certificates-status.ts";
 
-/** How many replaced CAs are remembered as former ones. */
+/** How many replaced CAs the cluster state remembers in `formerAuthorities`. */
 const FORMER_MAX = 10;
 
-/** All trusted CAs, the signing one first. */
+/** Returns all trusted CAs, with the signing CA first. */
 export function trustedAuthorities({
   authority,
   authorityChange,
@@ -16,7 +16,11 @@ export function trustedAuthorities({
   return authorityChange == null ? [authority] : [authority, authorityChange.other];
 }
 
-/** The replacement is complete: the other CA is not trusted any more, and its role certificates are invalid. */
+/**
+ * Returns the state after the end of a rotation: the CA that does not sign is no longer trusted, and its role
+ * certificates are removed. From feature level 7 on, a role's newest certificate stays on record with
+ * `isEnded`, for a warning.
+ */
 export function withoutOther(state: ClusterState): ClusterState {
   const { authorityChange, formerAuthorities = [], roleCertificates } = state;
   if (authorityChange == null) return state;
@@ -36,12 +40,17 @@ export function withoutOther(state: ClusterState): ClusterState {
   };
 }
 
-/** What the next step still waits for at a member. */
+/**
+ * Why a rotation still waits for a member: the member is unresponsive (`silent`), reports no trusted CAs
+ * (`old-release`), does not trust both CAs yet (`trust`), or does not use a certificate of the signing CA yet
+ * (`certificate`).
+ */
 export type AuthorityWait = "silent" | "old-release" | "trust" | "certificate";
 
 /**
- * @param certificates the member's report about its certificates; null: it is not heard; undefined: it reports none.
- * @returns null: nothing.
+ * Returns why the rotation waits for a member, or null if the member has completed the present step.
+ * @param certificates the member's status of its certificates. Null if the member is unresponsive, and
+ * undefined if it reports none.
  */
 export function whyAuthorityWaits(
   change: AuthorityChange,
@@ -53,7 +62,8 @@ export function whyAuthorityWaits(
   const { trusted, issuer } = certificates;
   if (!trusted.includes(fingerprint) || !trusted.includes(otherFingerprint)) return "trust";
   if (step === "trust") return null;
-  // A member that has not heard of the cancellation may be about to use a certificate of the CA that will be dropped.
+  // The reported step must match too. A member that has not learnt of a cancellation may be about to use a
+  // certificate of the CA that will be dropped.
   const isDone = issuer === fingerprint && certificates.step === authorityStep(change);
   return isDone ? null : "certificate";
 }

@@ -1,16 +1,22 @@
-/** What a member in Kubernetes reports (`roadmap/0027-kubernetes.md`). */
+/** The part of a member's status that only members in Kubernetes report (`roadmap/0027-kubernetes.md`). */
 
 export interface PodStatus {
-  /** The pod's address. */
+  /** The pod's IP address. */
   readonly ip: string;
-  /** Of the leader. Absent: nothing is known to be wrong. */
+  /**
+   * The problems that the Raft leader has with Kubernetes objects. Only the leader reports them. Absent if
+   * none is known.
+   */
   readonly troubles?: readonly KubernetesTrouble[];
 }
 
 export interface KubernetesTrouble {
-  /** The name of the Service or the Secret. */
+  /** The name of the affected Service or Secret. */
   readonly about: string;
-  /** Applications may not reach the primary. Absent: they are not affected yet. */
+  /**
+   * True if applications may be unable to reach the primary through the Service. If absent, they are not
+   * affected yet.
+   */
   readonly isAstray?: true;
   readonly text: string;
   readonly hint: string;
@@ -22,21 +28,30 @@ export interface WantedPods {
   readonly count: number;
 }
 
-/** A member with another name, such as a witness outside of Kubernetes, is never surplus. */
+/**
+ * Checks whether a member's pod is beyond the desired number of pods. A member that is not named like these
+ * pods, such as a witness outside of Kubernetes, is never surplus.
+ */
 export function isSurplus({ prefix, count }: WantedPods, name: string): boolean {
   const ordinal = name.startsWith(`${prefix}-`) ? name.slice(prefix.length + 1) : "";
   return /^(?:0|[1-9]\d*)$/.test(ordinal) && Number(ordinal) >= count;
 }
 
-/** Of the pods, and so of their members. */
+/** Returns the names of the desired pods, which are also the names of their members. */
 export function namesOf({ prefix, count }: WantedPods): readonly string[] {
   return Array.from({ length: count }, (_, ordinal) => `${prefix}-${ordinal}`);
 }
 
-/** What the members say of a spec of the chart's that they have not applied. */
+/** The members' verdict on a spec from the chart that they have not applied. */
 export interface SpecVerdict {
-  /** By the writer's clock. It only tells one verdict from the next. */
+  /**
+   * When the verdict was written, by the writer's clock. It is only used to distinguish one verdict from the
+   * next.
+   */
   readonly atMs: number;
-  /** Null: a cluster without data has accepted it, and waits for another site or server. */
+  /**
+   * Why the spec is refused. Null if a cluster without data has accepted the spec, and is waiting for another
+   * site or server.
+   */
   readonly refusal: string | null;
 }

@@ -1,4 +1,7 @@
-/** The phases of a major upgrade, and of its rollback. */
+/**
+ * Applies the Raft commands that move a major upgrade, or its rollback, through its phases
+ * (`roadmap/0026-major-upgrade.md`).
+ */
 
 import { unreachable } from "../../base/assert.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -14,7 +17,10 @@ import { commitRollback, commitUpgrade } from "./commit-upgrade.ts";
 import type { MajorUpgrade, UpgradePhase, UpgradePlan } from "./major-upgrade.ts";
 import type { UpgradeAdvance } from "./upgrade-changes.ts";
 
-/** Hosts check first, and the cluster serves meanwhile. */
+/**
+ * Starts an upgrade in the phase `checking`, in which the hosts run their checks while the cluster keeps
+ * serving.
+ */
 export function beginUpgrade(
   state: ClusterState,
   command: Command,
@@ -41,7 +47,10 @@ export function beginUpgrade(
   );
 }
 
-/** A site that has used the link must be part of the plan. */
+/**
+ * Checks whether the link to another site forbids the upgrade. Below `LINKED_UPGRADE_LEVEL` any link does.
+ * From that level on, a site that has used the link must be part of the plan.
+ */
 function isLinkInTheWay({ link, featureLevel }: ClusterState, plan: UpgradePlan): boolean {
   if (link == null) return false;
   return featureLevel < LINKED_UPGRADE_LEVEL || (link.other !== null && plan.siteKeepsForMs === undefined);
@@ -56,6 +65,7 @@ function noted(
   return lines.reduce((at, said) => logOperation(at, command, operationId, phase, said), state);
 }
 
+/** For each advance, the phases in which the upgrade accepts that advance. */
 const BEFORE: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = {
   rehearsing: ["checking"],
   stopping: ["checking"],
@@ -66,7 +76,10 @@ const BEFORE: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = 
   undoing: ["checking", "rehearsing", "stopping", "upgrading", "relinking", "ending"],
 };
 
-/** Of a commit and an undo only the first counts. */
+/**
+ * Moves the upgrade to its next phase. If both a commit and an undo are proposed, the first one in the Raft
+ * log takes effect, and the other is refused.
+ */
 export function advanceUpgrade(
   before: ClusterState,
   command: Command,
@@ -146,7 +159,10 @@ function fail(state: ClusterState, command: Command, { operationId }: MajorUpgra
   );
 }
 
-/** The present epoch ends first, so that the two majors never accept writes at once. */
+/**
+ * Starts the rollback to the old major version. The current epoch is fenced first, so that the two major
+ * versions never accept writes at the same time.
+ */
 export function beginRollback(
   state: ClusterState,
   command: Command,
@@ -186,7 +202,11 @@ export function beginRollback(
   );
 }
 
-/** The member sees that by itself, and puts the new data in place. The linked site hears of it, and copies anew. */
+/**
+ * Closes the rollback window. The member that kept the old data sees the change in the cluster state, and
+ * switches to the upgraded data. Unless `isOfMember` is set, the linked site is notified too, and clones the
+ * data again.
+ */
 export function endWayBack(
   state: ClusterState,
   command: Command,

@@ -1,14 +1,18 @@
+/** The calls between hosts that a major upgrade uses. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 
-/** A place in the bundle, or in a file of the new data. */
+/** A position in the upgrade's bundle, or in a file of the upgraded data. */
 export interface PiecePlace {
-  /** Relative to the data directory. Empty: the bundle. */
+  /** The file's path, relative to the data directory. An empty path means the bundle. */
   readonly path: string;
   readonly offset: number;
 }
 
-/** Reads from the data that `pg_upgrade` has made, in base64. Empty: the file ends there. */
+/**
+ * Reads a piece of the data that `pg_upgrade` has created, encoded in base64. An empty answer means that the
+ * file ends at that offset.
+ */
 export const READ_UPGRADED = hostCall({
   method: "read-upgraded",
   deadlineMs: 10_000,
@@ -16,7 +20,7 @@ export const READ_UPGRADED = hostCall({
   answer: trusted<string>,
 });
 
-/** The roles whose code `pg_upgrade` may run as the superuser. */
+/** Lists the roles whose code `pg_upgrade` may run as the superuser. */
 export const CODE_AUTHORS = hostCall({
   method: "code-authors",
   deadlineMs: 8_000,
@@ -24,7 +28,10 @@ export const CODE_AUTHORS = hostCall({
   answer: trusted<readonly string[]>,
 });
 
-/** Fails, with what it lacks, unless the host could run a copy of its data at that major. */
+/**
+ * Checks whether the host could run a copy of its data under the given major version. Otherwise the call
+ * fails with a message that says what the host lacks.
+ */
 export const CHECK_MAJOR = hostCall({
   method: "check-major",
   deadlineMs: 50_000,

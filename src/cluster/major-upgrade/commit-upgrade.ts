@@ -1,6 +1,10 @@
 /**
- * The commit point: other data becomes the cluster's. It begins with an epoch that is fenced already, and whose members all have the same
- * data. So the usual rules appoint its first primary, whichever of them are left.
+ * The commit point of a major upgrade or of its rollback, at which the data of the other major version
+ * becomes the cluster's data.
+ *
+ * That data starts with an epoch that is already fenced, and in which every member that has the data is at
+ * the same WAL position. So the usual failover rules choose the first primary, from whichever of those
+ * members are still available.
  */
 
 import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";
@@ -29,7 +33,10 @@ import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major
 
 const FORMER_SYSTEMS_MAX = 8;
 
-/** Null: the state lacks what it needs. */
+/**
+ * Returns the cluster state after the upgrade's commit point. Returns null if the state lacks something that
+ * the commit needs, such as the result of `pg_upgrade`.
+ */
 export function commitUpgrade(
   state: ClusterState,
   command: Command,
@@ -59,7 +66,8 @@ export function commitUpgrade(
     systemIdentifier: made.systemIdentifier,
     holderIds: [upgrade.primaryId, ...upgrade.standbyIds],
     archive,
-    // No commit rests on this rule, and one of its standbys is enough to go on.
+    // No commit was acknowledged under this rule. `k` is the number of standbys, so that the pledge of any
+    // one standby is enough to choose a primary.
     cohort: { standbyIds, k: standbyIds.length },
     lineage: { timeline: FIRST_TIMELINE, ancestors: [] },
     timelines: [{ timeline: FIRST_TIMELINE, epoch }],
@@ -81,7 +89,10 @@ export function commitUpgrade(
   return { ...next, ...told, members, wayBack };
 }
 
-/** The linked site learns from this site's report that the data has changed. */
+/**
+ * Returns the link with the identity of the new data. The linked site learns from this site's report that the
+ * data has changed.
+ */
 function toldToSite(
   { link, systemIdentifier }: ClusterState,
   from: number,
@@ -94,7 +105,10 @@ function toldToSite(
   };
 }
 
-/** All else treats the member as one that an operator has stopped. */
+/**
+ * Returns the stop record of the standby that keeps the old data. All other code then treats that member as
+ * one that an operator has stopped.
+ */
 function keptStop(
   { operations }: ClusterState,
   { operationId }: MajorUpgrade,
@@ -107,7 +121,10 @@ function keptStop(
   };
 }
 
-/** Null: the way back has ended. */
+/**
+ * Returns the cluster state after a rollback's commit point. Returns null if the rollback window has closed,
+ * or if its standby was removed.
+ */
 export function commitRollback(
   state: ClusterState,
   command: Command,
@@ -119,7 +136,7 @@ export function commitRollback(
   const next = withSystem(withoutStop(state, wayBack.memberId), command, upgrade, {
     ...wayBack,
     holderIds: [wayBack.memberId],
-    // As after a restore, commits wait for the first clone.
+    // As after a restore, commits wait until the first standby has been cloned.
     cohort: { standbyIds: [], k: isLeased(spec) ? 0 : Math.min(synchronousStandbysOf(spec), others.length) },
     pauses: true,
   });
@@ -131,12 +148,15 @@ export function commitRollback(
   return { ...next, ...told, ...(replacedHistories && { replacedHistories }), wayBack: null };
 }
 
+/** The data that becomes the cluster's at a commit point, with the values for its first epoch. */
 interface System extends Pick<Reign, "cohort" | "lineage" | "timelines"> {
   readonly systemIdentifier: string;
-  /** They have that data. */
+  /** The members that have this data. All other members with data are cloned again. */
   readonly holderIds: readonly MemberId[];
   readonly archive: ParameterChanges;
-  /** Its subscriptions cannot go on where they were. */
+  /**
+   * True if the subscriptions in this data cannot continue from their former positions, and must be paused.
+   */
   readonly pauses: boolean;
 }
 
@@ -178,7 +198,8 @@ function withSystem(
       fence: { reason, preferredId: primaryId, fencedAtWallMs: command.atMs },
     },
     acceptedLoss: null,
-    // The record of the change of primary goes on in the new epoch, with the time so far.
+    // The failover record of the change of primary continues in the new epoch. The time that has passed so
+    // far is added to `detectionMs`.
     failovers: (state.failovers ?? []).map((record) =>
       record.epoch !== upgrade.epoch
         ? record
@@ -191,7 +212,8 @@ function withSystem(
             ...(upgrade.goal === "rollback" ? { loss: `all commits on PostgreSQL ${upgrade.from}` } : {}),
           },
     ),
-    // The marks of declared slots are not in the new data, so a missing slot would be made again without a word.
+    // The replication origins that record the creation of each declared slot are not in the new data. Without
+    // this list, a missing slot would silently be created again.
     slotsBeforeLoss: declaredLogicalSlots(declared).map(({ name }) => name),
     ...(system.pauses
       ? { restorePause: { ...beginPause(declared, followingEpoch(state, epoch), command.atMs), reason } }
@@ -199,7 +221,10 @@ function withSystem(
   };
 }
 
-/** With the system that is left, and without the present one. */
+/**
+ * Returns the list of former system identifiers, with the outgoing identifier added and the incoming
+ * identifier removed.
+ */
 export function formerSystemsAfter(
   { formerSystems = [] }: ClusterState,
   left: string | null,
@@ -209,7 +234,10 @@ export function formerSystemsAfter(
   return all.filter((each) => each !== present).slice(-FORMER_SYSTEMS_MAX);
 }
 
-/** The new data's WAL files have names that the old archive has already. */
+/**
+ * Changes the spec's archive settings, and records the replaced commands in `formerArchives`. The new data
+ * needs another archive, because its WAL files have names that the old archive already contains.
+ */
 export function withArchive(state: ClusterState, change: ParameterLayersChange): ClusterState {
   const { spec, generation, members } = state;
   const present = spec.postgres?.parameters ?? {};
@@ -224,7 +252,7 @@ export function withArchive(state: ClusterState, change: ParameterLayersChange):
   };
 }
 
-/** The spec with the commands of another major's archive. */
+/** Returns the spec with the archive commands of another major version. */
 export function specWithArchive({ spec, members }: ClusterState, cluster: ParameterChanges): ClusterSpec {
   const ids = members.map(({ id }) => id);
   const parameters = changedLayers(spec.postgres?.parameters ?? {}, { cluster }, ids);

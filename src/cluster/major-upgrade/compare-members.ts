@@ -1,15 +1,22 @@
-/** A standby that takes part gets the primary's new control file over its own pages, and must run it with its own programs. */
+/**
+ * Compares the data checksums and PostgreSQL builds of the members before a major upgrade. A standby that
+ * takes part combines the primary's new control file with its own data pages, and must run the result with
+ * its own binaries.
+ */
 import type { UpgradeFacts } from "./major-upgrade.ts";
 
-/** One member that takes part. */
+/** One member that takes part in the upgrade. */
 export interface Compared {
   readonly name: string;
-  /** Null: it is not known. */
+  /** Whether the member's data has checksums. Null if that is not known. */
   readonly hasChecksums: boolean | null;
   readonly build: UpgradeFacts["build"];
 }
 
-/** Each is a clause. An objection has its way out, and a note says what is lost or is not known. */
+/**
+ * Returns objections and notes, each as a clause. An objection refuses the upgrade, and includes its remedy.
+ * A note says what is lost, or what is not known.
+ */
 export function compareMembers(
   to: number,
   primary: Compared,

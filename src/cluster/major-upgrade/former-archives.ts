@@ -1,4 +1,7 @@
-/** The commands of archives that another major has filled. Old versions of the spec, and old spec files, still name them. */
+/**
+ * Remembers the commands of the WAL archives that another major version has filled, so that they are not set
+ * again. Old versions of the spec, and old spec files, still contain these commands.
+ */
 
 import { hashJson } from "../../base/json-hash.ts";
 import { directoryCommands, directoryOfMajor } from "../backup/archive-setting.ts";
@@ -10,12 +13,18 @@ import type { ClusterState } from "../state.ts";
 const FORMER_MAX = 64;
 const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
 
-/** Options of a program, without another command. */
+/** A pattern for the options of one program, without a shell operator that would start another command. */
 const OPTIONS = '(?:[^;&|"]|"[^"]*")*';
-/** An `archive_command` that does nothing but call pgBackRest. JavaScript and PostgreSQL read it alike. */
+/**
+ * A pattern for an `archive_command` that only calls pgBackRest. JavaScript and PostgreSQL interpret the
+ * pattern in the same way.
+ */
 export const PGBACKREST_ALONE = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS}archive-push${OPTIONS}$`;
 
-/** When `next` replaces them: each spelling that the history of the spec has. */
+/**
+ * Returns the hashes of the former archives' commands after `next` has replaced the current commands. Every
+ * spelling of a command in the spec's history is included.
+ */
 export function formerArchivesAfter(state: ClusterState, next: ParameterChanges): readonly string[] {
   const { spec, specHistory = [], formerArchives = [] } = state;
   const earlier = specHistory.flatMap(({ changes }) =>
@@ -31,7 +40,11 @@ export function formerArchivesAfter(state: ClusterState, next: ParameterChanges)
     .slice(-FORMER_MAX);
 }
 
-/** Null: this change of one layer leads to none of them. */
+/**
+ * Returns the reason why a change of one parameter layer could direct WAL to the archive of another major
+ * version, or null if it cannot.
+ * @param isForAll true for the layer that applies to all members.
+ */
 export function whyFormerArchive(
   { formerArchives }: ClusterState,
   layer: ParameterChanges,
@@ -45,7 +58,10 @@ export function whyFormerArchive(
     : null;
 }
 
-/** The first directory for this major's WAL, inside that of the setting, that no earlier data has filled. */
+/**
+ * Returns the first archive directory for this major version's WAL that no earlier data has filled. The
+ * directory is inside the configured archive directory.
+ */
 export function freeDirectoryOf(state: ClusterState, present: string, major: number): string {
   for (let attempt = 1; ; attempt++) {
     const directory = directoryOfMajor(present, major, attempt);

@@ -1,19 +1,25 @@
-/** Whether what the servers have would come through an upgrade. */
+/**
+ * Decides from the hosts' checks whether the WAL archive, the replication slots and the subscriptions would
+ * survive a major upgrade.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import { KEEPS_REPLICATION_FROM, type UpgradeFacts, type UpgradePlan } from "./major-upgrade.ts";
 
-/** A consumer gets some seconds at the primary's shutdown to confirm the rest. */
+/**
+ * The maximum lag of a logical slot's consumer. During the primary's shutdown, the consumer gets only a few
+ * seconds to confirm the remaining changes.
+ */
 const LAG_BYTES_MAX = 16 * 2 ** 20;
 
-/** Of the members that take part. */
+/** The facts that the members which take part in the upgrade have reported. */
 export interface Surveyed {
   readonly primary: UpgradeFacts;
   readonly standbys: readonly UpgradeFacts[];
-  /** The physical slots of the spec, which are made again. */
+  /** The physical slots that are declared in the spec. guacamole creates them again after the upgrade. */
   readonly declaredSlots: readonly string[];
 }
 
-/** Each is a clause with its way out. */
+/** Returns the objections to the upgrade. Each objection is a clause that includes its remedy. */
 export function objectionsTo(plan: UpgradePlan, surveyed: Surveyed): readonly string[] {
   return [...aboutArchive(plan, surveyed.primary), ...aboutReplication(plan, surveyed)];
 }
@@ -38,7 +44,10 @@ function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
   }
 }
 
-/** A clause. Null: all is kept. */
+/**
+ * Returns a clause that lists the slots, subscriptions and replication origins that `pg_upgrade` does not
+ * preserve. Returns null if everything is preserved.
+ */
 export function notKept(
   { from }: UpgradePlan,
   { primary, standbys, declaredSlots }: Surveyed,

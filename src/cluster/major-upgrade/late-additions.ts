@@ -1,4 +1,8 @@
-/** An upgrade's checks refuse what it would lose. The same must not be added behind their back, by whichever route. */
+/**
+ * An upgrade's checks refuse anything that the upgrade would lose: delayed standbys, and logical slots and
+ * subscriptions that `pg_upgrade` does not preserve. This file prevents any route from adding them after the
+ * checks have started.
+ */
 import type { Applied } from "../applied.ts";
 import { refuseFor } from "../history/admit.ts";
 import { delayOf } from "../replication/delays.ts";
@@ -7,7 +11,9 @@ import type { ClusterSpec } from "../spec/spec.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type UpgradePhase } from "./major-upgrade.ts";
 
-/** In these the old major's data is the cluster's, and is to be upgraded. */
+/**
+ * The phases in which the old major version's data is still the cluster's data, and is yet to be upgraded.
+ */
 const BEFORE_NEW_DATA: readonly UpgradePhase[] = [
   "checking",
   "rehearsing",
@@ -28,6 +34,9 @@ export function unlessLostInUpgrade(before: ClusterState, applied: Applied): App
     : refuseFor(before, upgrade.operationId);
 }
 
+/**
+ * Returns an identifier for each delay, logical slot and subscription in `spec` that the upgrade would lose.
+ */
 function lostBy(upgrade: MajorUpgrade, state: ClusterState, spec: ClusterSpec): readonly string[] {
   const delayed = upgrade.standbyIds.filter((id) => delayOf(spec, memberName(state, id)) !== null);
   if (upgrade.from >= KEEPS_REPLICATION_FROM || upgrade.givesUpReplication === true) return delayed;

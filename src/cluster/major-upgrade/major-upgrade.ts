@@ -1,15 +1,29 @@
-/** The change of a cluster to another major version of PostgreSQL (`roadmap/0026-major-upgrade.md`). */
+/**
+ * The state of a cluster's upgrade to another major version of PostgreSQL (`roadmap/0026-major-upgrade.md`).
+ *
+ * An upgrade is a switchover to other data. The primary shuts down cleanly, the epoch is fenced, and no
+ * successor is promoted yet. `pg_upgrade --link` creates the new data beside the old, and each standby builds
+ * the same data from hard links to its own files, which is called relinking.
+ *
+ * One Raft command is the commit point. Before that command, any failure returns the cluster to the old major
+ * version. After it, one standby may stay stopped with the old data for the rollback window.
+ */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { ParameterChanges, Parameters } from "../parameters/parameters.ts";
 
-/** How far the operation goes. */
+/**
+ * What the operation does. `check` only runs the checks, and `rehearse` also upgrades a temporary copy of the
+ * data.
+ */
 export type UpgradeGoal = "check" | "rehearse" | "upgrade" | "rollback";
 
 /**
- * Before `starting` the data of `from` is the cluster's, and each failure leads to `undoing`. From there on the data of `to` is.
- * A rollback begins with `ending`, in which the newer major's primary is stopped.
+ * Before `starting`, the cluster's data is that of the major version `from`, and a failure undoes the
+ * upgrade. From `starting` on, the cluster's data is that of the major version `to`. A rollback begins with
+ * `ending`, in which the primary of the newer major version is stopped. `rehearsing` is the trial upgrade of
+ * a copy.
  */
 export type UpgradePhase =
   | "checking"
@@ -22,126 +36,167 @@ export type UpgradePhase =
   | "starting"
   | "completing";
 
-/** What an operator has asked for. */
+/** The upgrade that an operator has requested. */
 export interface UpgradePlan {
   readonly goal: UpgradeGoal;
   readonly from: number;
   readonly to: number;
-  /** The epoch that ends. Its primary runs `pg_upgrade`. */
+  /** The epoch that the upgrade ends. This epoch's primary runs `pg_upgrade`. */
   readonly epoch: Epoch;
   readonly primaryId: MemberId;
-  /** They link their own files. All other members are cloned afterwards. */
+  /**
+   * The standbys that build the new data by linking their own files. All other standbys are cloned after the
+   * upgrade.
+   */
   readonly standbyIds: readonly MemberId[];
-  /** One of them that stays at the old major for so long. Null: there is no way back. */
+  /**
+   * The standby among `standbyIds` that stays stopped at the old major version, and the length of that
+   * rollback window. Null if no standby does.
+   */
   readonly keeps: { readonly memberId: MemberId; readonly forMs: number } | null;
-  /** The linked site keeps the old major for so long. Absent: none is linked. */
+  /** How long the linked site keeps the old major version for a rollback. Absent if no site is linked. */
   readonly siteKeepsForMs?: number;
-  /** `archive_command` and `restore_command` for the new major. Absent: they stay. */
+  /**
+   * The `archive_command` and `restore_command` for the new major version. If absent, the commands stay
+   * unchanged.
+   */
   readonly archive?: Parameters;
-  /** Slots and subscriptions that `pg_upgrade` does not keep may be lost. Absent: they are a reason to refuse. */
+  /**
+   * Set if the operator accepts the loss of the slots and subscriptions that `pg_upgrade` does not preserve.
+   * If absent, such a loss refuses the upgrade.
+   */
   readonly givesUpReplication?: true;
-  /** A host sees backups, whoever has made them. */
+  /** Set if any host has found backups, whichever tool took them. */
   readonly hasBackups?: true;
-  /** As in `Switchover`. */
+  /**
+   * Set if transactions that outlast the poolers' pause are to fail. If absent, the upgrade fails instead.
+   * See `Switchover`.
+   */
   readonly interrupts?: true;
 }
 
 export interface MajorUpgrade extends UpgradePlan {
   readonly operationId: string;
   readonly phase: UpgradePhase;
-  /** From `upgrading` on: the shutdown checkpoint of the old primary. */
+  /** The LSN of the old primary's shutdown checkpoint. It is set from the phase `upgrading` on. */
   readonly endLsn?: Lsn;
-  /** From `relinking` on. */
+  /** The result of `pg_upgrade`. It is set from the phase `relinking` on. */
   readonly made?: UpgradedData;
-  /** In `undoing`: what went wrong. */
+  /** The reason why the upgrade is undone. It is set in the phase `undoing`. */
   readonly why?: string;
 }
 
 /** The result of `pg_upgrade` on the primary's host. */
 export interface UpgradedData {
   readonly systemIdentifier: string;
-  /** SHA-256 of the bundle, from which standbys make the same data. */
+  /** The SHA-256 of the bundle, which is the file from which the standbys build the same data. */
   readonly bundleHash: string;
   readonly tookMs: number;
 }
 
-/** As `Lineage`. */
+/** A timeline with its ancestors, in the same form as `Lineage`. */
 interface History {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
 }
 
-/** A standby that stays stopped with the data from before the upgrade. */
+/** The rollback window, in which one standby stays stopped with the data from before the upgrade. */
 export interface WayBack {
   readonly memberId: MemberId;
   readonly from: number;
   readonly to: number;
-  /** By the leader's wall clock. */
+  /** The start of the window. This time and `untilMs` are by the leader's wall clock. */
   readonly sinceMs: number;
   readonly untilMs: number;
-  /** Of its data. */
+  /** The system identifier of the old data. */
   readonly systemIdentifier: string;
   readonly endLsn: Lsn;
   readonly lineage: History;
   readonly timelines: readonly TimelineEpoch[];
-  /** As in the cluster state. */
+  /** The cluster state's `replacedHistories` from before the upgrade. */
   readonly replacedHistories?: readonly (History & { readonly untilMs: number })[];
-  /** The commands of its archive. Null: one was not set. */
+  /** The archive commands of the old major version. A null value means that the command was not set. */
   readonly archive: ParameterChanges;
 }
 
-/** The work of one host. `complete` is the new primary's: statistics. */
+/**
+ * The steps that a host can carry out. `rehearse` is the trial upgrade of a copy, and `complete` gathers
+ * planner statistics on the new primary.
+ */
 export const UPGRADE_STEPS = ["check", "rehearse", "upgrade", "relink", "complete"] as const;
 
 export type UpgradeStep = (typeof UPGRADE_STEPS)[number];
 
-/** The last step that a supervisor has begun. It is on that host's disk. */
+/** The last step of an upgrade that a supervisor has started. The report is stored on that host's disk. */
 export interface UpgradeReport {
   readonly operationId: string;
   readonly epoch: Epoch;
   readonly step: UpgradeStep;
   readonly state: "working" | "done" | "failed";
   readonly problem?: string;
-  /** After `check`. */
+  /** The facts that the step `check` has found. */
   readonly facts?: UpgradeFacts;
-  /** After `upgrade` and `relink`, when the new data is complete and synced; after `rehearse`, when it is removed. */
+  /**
+   * The new data. After `upgrade` and `relink` it is reported once the data is complete and synced. After
+   * `rehearse` it is reported once the copy has been removed.
+   */
   readonly made?: UpgradedData;
-  /** For the operation's log, a sentence each. */
+  /** Sentences for the operation's log. */
   readonly notes?: readonly string[];
 }
 
-/** What a server has that `pg_upgrade --check` does not judge. */
+/** The facts about a server that matter for an upgrade, and that `pg_upgrade --check` does not examine. */
 export interface UpgradeFacts {
   readonly slots: readonly { readonly name: string; readonly isActive: boolean; readonly lagBytes: number }[];
   readonly subscriptions: readonly string[];
-  /** Those of other programs, which no major keeps. Absent: none. */
+  /**
+   * The physical slots of other programs, which `pg_upgrade` does not preserve in any major version. If
+   * absent, there are none.
+   */
   readonly physicalSlots?: readonly string[];
   readonly origins?: readonly string[];
-  /** `fixed`: by a library or ALTER SYSTEM, which the spec does not change. */
+  /**
+   * How the server archives WAL. `fixed` means by `archive_library` or by a command that was set with ALTER
+   * SYSTEM, which the upgrade cannot change through the spec.
+   */
   readonly archive: "none" | "command" | "pgbackrest" | "fixed";
-  /** Of the new major's programs, as in `ControlData`. Absent: a supervisor of release 0.4.0. */
+  /**
+   * The compile-time properties of the new major version's binaries, as in `ControlData`. Absent if the
+   * supervisor is of release 0.4.0.
+   */
   readonly build?: Readonly<Record<string, string>>;
 }
 
-/** `pg_upgrade` keeps logical slots, and the tables of subscriptions, from this major on. */
+/**
+ * `pg_upgrade` preserves logical slots, and the state of the subscriptions' tables, if the old major version
+ * is at least this one.
+ */
 export const KEEPS_REPLICATION_FROM = 17;
 
-/** No member is appointed in these phases. */
+/** Checks whether the upgrade is in a phase in which no successor may be promoted. */
 export function holdsAppointment(upgrade: MajorUpgrade | null | undefined): boolean {
   return upgrade != null && ["stopping", "upgrading", "relinking", "ending"].includes(upgrade.phase);
 }
 
-/** The new data shares files with the old, so no server may start on either until the cluster has chosen one. */
+/**
+ * Checks whether the step locks the host's data. The new data shares files with the old, so no server may
+ * start on either until the cluster has chosen one of them.
+ */
 export function holdsData(report: UpgradeReport | null | undefined): boolean {
   return report?.step === "upgrade" || report?.step === "relink";
 }
 
-/** It has a standby's host, which serves no writes, if there is one. */
+/**
+ * Returns the member that runs the trial upgrade. A standby is preferred, because its host serves no writes.
+ */
 export function rehearserOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
   return standbyIds[0] ?? primaryId;
 }
 
-/** @param authors roles that are no superusers, and have such code. */
+/**
+ * Returns the warning that `pg_upgrade` may run users' code as the superuser.
+ * @param authors the roles that are not superusers, and own such code.
+ */
 export function codeNote(authors: readonly string[]): string {
   return `pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and the roles ${authors.join(", ")} own some. Read their definitions first, unless you trust these roles with this host`;
 }

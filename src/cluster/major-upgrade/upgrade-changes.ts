@@ -1,7 +1,11 @@
+/** The Raft commands of a major upgrade. */
 import type { Lsn } from "../../base/lsn.ts";
 import type { UpgradedData, UpgradePlan } from "./major-upgrade.ts";
 
-/** The next phase of an upgrade. `commit` makes the data of the other major the cluster's. */
+/**
+ * The next phase of an upgrade. `commit` is the commit point, at which the data of the other major version
+ * becomes the cluster's data.
+ */
 export type UpgradeAdvance =
   | { readonly to: "rehearsing" | "stopping" | "commit" | "completing" }
   | { readonly to: "upgrading"; readonly endLsn: Lsn }
@@ -13,7 +17,7 @@ export type UpgradeChange =
       readonly kind: "begin-upgrade";
       readonly operationId: string;
       readonly plan: UpgradePlan;
-      /** For the operation's log. */
+      /** Sentences for the operation's log. */
       readonly notes: readonly string[];
     }
   | {
@@ -22,12 +26,15 @@ export type UpgradeChange =
       readonly advance: UpgradeAdvance;
       readonly notes: readonly string[];
     }
-  /** An operator gives up all commits since the upgrade. */
+  /** Starts a rollback, in which an operator gives up all commits since the upgrade. */
   | { readonly kind: "begin-rollback"; readonly operationId: string }
-  /** The standby that was kept changes to the new major, and so does the linked site, unless the end `isOfMember`. */
+  /**
+   * Closes the rollback window. The standby that kept the old data switches to the new major version. So does
+   * the linked site, unless `isOfMember` says that only this cluster's standby is concerned.
+   */
   | { readonly kind: "end-way-back"; readonly why: string; readonly isOfMember?: true };
 
-/** All of them are of feature level 6. */
+/** The kinds of these commands. All of them need feature level 6. */
 export const UPGRADE_CHANGES = [
   "begin-upgrade",
   "advance-upgrade",

@@ -1,13 +1,16 @@
-/** Records the clusters that recoveries have left, and what is claimed of them. */
+/**
+ * Records the former clusters, from which this one was recovered, and whether their members must stop
+ * (`former-clusters.ts`).
+ */
 import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import type { FormerCluster } from "./former-clusters.ts";
 
-/** How many are remembered. The oldest are forgotten. */
+/** How many former clusters are remembered. The oldest are dropped first. */
 const FORMER_CLUSTERS_MAX = 8;
 
-/** The former clusters after a recovery from `before`. */
+/** Returns the list of former clusters after a recovery from the state `before`. */
 export function formerClustersAfter(
   before: ClusterState,
   command: Command,
@@ -24,14 +27,15 @@ export function formerClustersAfter(
     survivorId: memberId,
     ...(former.logIndex === undefined ? {} : { logIndex: former.logIndex }),
   };
-  // A drill does not speak for the cluster whose backup it has, either.
+  // The claims `none` and `confirmed` also replace those of earlier recoveries. A drill must not stop any
+  // members on behalf of the cluster whose backup it uses.
   const earlier = (before.formerClusters ?? []).map(
     (each): FormerCluster => (claim === "presumed" ? each : { ...each, claim }),
   );
   return { formerClusters: [...earlier, left].slice(-FORMER_CLUSTERS_MAX) };
 }
 
-/** An operator says that this cluster replaces all that it was recovered from. */
+/** Applies an operator's confirmation that this cluster replaces all clusters from which it was recovered. */
 export function confirmRecovery(state: ClusterState, command: Command): Applied {
   const { formerClusters = [] } = state;
   if (formerClusters.every(({ claim }) => claim === "confirmed")) return accept(state);
@@ -41,7 +45,7 @@ export function confirmRecovery(state: ClusterState, command: Command): Applied 
   );
 }
 
-/** The members that recoveries have left behind. */
+/** Returns the names of the members that recoveries have left behind. */
 export function formerNames({ formerClusters = [] }: ClusterState): readonly string[] {
   const left = formerClusters.flatMap(({ members, survivorId }) =>
     members.filter(({ id }) => id !== survivorId),

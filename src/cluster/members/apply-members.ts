@@ -1,4 +1,7 @@
-/** Members: their settings, and how new ones join. */
+/**
+ * Applies the commands that let new members join, and that change a member's settings or the state of its
+ * data.
+ */
 
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
@@ -25,7 +28,7 @@ export function createJoinToken(
   if (replaces !== undefined) {
     const replaced = memberById(state, replaces);
     if (replaced === undefined) return refuse(state, "member-unknown");
-    // Only a trial: the removal begins when the token is used.
+    // This only tests whether the member could be removed. The removal starts when the token is used.
     const removal = startRemoval(state, command, replaced, command.id);
     if (!removal.ok) return removal.error;
   }
@@ -45,7 +48,10 @@ export function createJoinToken(
   );
 }
 
-/** Adds a member and uses up its token. With a token that is bound to a member, the new one takes that member's place. */
+/**
+ * Adds a member, and marks its join token as used. If the token is bound to an existing member, the new
+ * member replaces that one.
+ */
 export function addMember(state: ClusterState, command: Command, change: ChangeOf<"add-member">): Applied {
   const token = state.joinTokens.find(({ id }) => id === change.joinTokenId);
   if (token === undefined) return refuse(state, "join-token-unknown");
@@ -65,7 +71,10 @@ export function addMember(state: ClusterState, command: Command, change: ChangeO
   );
 }
 
-/** The new member has the name from now on. The old one keeps its place under another name until it is gone. */
+/**
+ * Adds a member that takes over the name of the member that it replaces. The old member is renamed, and stays
+ * in the cluster until its removal is complete.
+ */
 function replaceMember(
   state: ClusterState,
   command: Command,
@@ -98,7 +107,10 @@ function replaceMember(
   );
 }
 
-/** What the new host's file says wins. A zone belongs to a place, so it stays only with the address. */
+/**
+ * Returns the tags of a replacing member. Tags from the new host's configuration file override the inherited
+ * ones. The zone describes a location, so it is inherited only if the API address is the same.
+ */
 function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTags {
   const { zone, ...former } = replaced.tags;
   return {
@@ -113,13 +125,16 @@ function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTa
   };
 }
 
-/** A new member, under a name that no other PostgreSQL has streamed with. */
+/**
+ * Returns the new member with a unique `standbyName` if another PostgreSQL may have streamed under its name.
+ */
 export function withStandbyName(state: ClusterState, member: Member): Member {
   return wasNameUsed(state, member.name)
     ? { ...member, standbyName: `${member.name}-${shortId(member.id)}` }
     : member;
 }
 
+/** Adds the member to the state, and marks the join token as used by it. */
 function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {
   const members = [...state.members, withStandbyName(state, member)].sort((a, b) =>
     a.name < b.name ? -1 : 1,
@@ -130,7 +145,10 @@ function take(state: ClusterState, token: JoinToken, member: Member): ClusterSta
   return { ...state, members, joinTokens };
 }
 
-/** A PostgreSQL may still receive WAL under this name, on a host that has not heard of its removal. */
+/**
+ * Checks whether a current or removed member has had this name. Its PostgreSQL may still receive WAL under
+ * the name, on a host that does not know of the removal.
+ */
 function wasNameUsed(state: ClusterState, name: string): boolean {
   const known = [...state.members, ...(state.removed ?? [])];
   return known.some((each) => each.name === name || each.standbyName === name);
@@ -140,7 +158,7 @@ function shortId(id: MemberId): string {
   return id.slice(-8);
 }
 
-/** Stores the addresses that a member reports, so that others can find it. */
+/** Stores the addresses that a member reports, so that the others can reach it. */
 export function moveMember(
   state: ClusterState,
   command: Command,
@@ -155,7 +173,10 @@ export function moveMember(
   );
 }
 
-/** Each host says it of itself, by its own file. */
+/**
+ * Records whether a member's PostgreSQL asks the other members for their password. Each host reports that for
+ * itself, according to its configuration file.
+ */
 export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"ask-password">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -164,7 +185,10 @@ export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"a
   return accept(withMember(state, change.isAsked ? { ...others, asksPassword: true, ...shows } : others));
 }
 
-/** As `askPassword`. */
+/**
+ * Records whether a member's host has a pooler. Each host reports that for itself, according to its
+ * configuration file.
+ */
 export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"note-pooler">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -172,7 +196,10 @@ export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"no
   return accept(withMember(state, change.hasPooler ? { ...others, hasPooler: true } : others));
 }
 
-/** Notes the end of the log on a member's disk, and of the WAL in its data. Neither gets less, unless the disk is another one. */
+/**
+ * Records how far the Raft log on a member's disk and the WAL in its data directory reach. The log index
+ * never decreases, and the WAL position does so only for another data directory.
+ */
 export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
   let next = state;
   for (const { memberId, index, data } of [change, ...(change.others ?? [])]) {
@@ -184,7 +211,9 @@ export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf
   return accept(next);
 }
 
-/** Stores an operator's setting for a member's vote. The leader decides who votes. */
+/**
+ * Stores an operator's preference on whether a member votes. The leader decides which members actually vote.
+ */
 export function setMemberVoting(
   state: ClusterState,
   command: Command,
@@ -204,7 +233,7 @@ export function setMemberVoting(
   );
 }
 
-/** Changes the tags that are named. */
+/** Changes the tags that the command names, and leaves the others as they are. */
 export function setMemberTags(
   state: ClusterState,
   command: Command,
@@ -223,7 +252,10 @@ export function setMemberTags(
   );
 }
 
-/** The tags that come with a change of the spec, after `applied` has made that. If one is refused, nothing has changed. */
+/**
+ * Applies the tag changes that accompany a change of the spec. If one is refused, the state stays `before`.
+ * @param applied is the result of the change of the spec itself.
+ */
 export function withTagsOfSpec(
   before: ClusterState,
   command: Command,
@@ -241,7 +273,10 @@ export function withTagsOfSpec(
   return result;
 }
 
-/** The member has the cluster's data: it may acknowledge commits, and replace a lost primary. */
+/**
+ * Records that the member has the cluster's data, so that it may acknowledge commits and replace a lost
+ * primary.
+ */
 export function markDataReady(
   state: ClusterState,
   command: Command,
@@ -255,13 +290,16 @@ export function markDataReady(
   );
 }
 
-/** The member with another state of its data, and without what an operator chose for the former one. */
+/**
+ * Returns the member with a new state of its data, and without the operator's choices for the previous state
+ * (`cloneFrom`, `givenUpDataId`).
+ */
 export function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
   const { givenUpDataId: _former, cloneFrom: _chosen, ...rest } = member;
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
 
-/** Replaces a standby's data with a new copy of the primary's. */
+/** Starts replacing a standby's data with a new clone. */
 export function reinitializeMember(
   state: ClusterState,
   command: Command,
@@ -274,7 +312,7 @@ export function reinitializeMember(
   const isPrimary = state.reign?.primaryId === member.id;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
-  // A copy of the primary takes the place of a clone from a backup.
+  // A request to clone from the primary supersedes a running clone from a backup.
   const isSuperseding = change.from === "primary" && wantsBackup(state, member.id);
   const superseded = isSuperseding ? runningOn(state, member.id, "reinitialize") : [];
   const freed = closeOperations(

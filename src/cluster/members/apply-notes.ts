@@ -1,9 +1,12 @@
-/** Reports of members about their hosts, for the history: an event each, and nothing else. */
+/**
+ * Applies the reports that members make about their hosts. Except for the list of privileged roles, each only
+ * adds an event to the history.
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
-/** The result of a hook. */
+/** Records the result of a hook. */
 export function noteHook(state: ClusterState, command: Command, change: ChangeOf<"note-hook">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -14,7 +17,7 @@ export function noteHook(state: ClusterState, command: Command, change: ChangeOf
   );
 }
 
-/** A manual change of PostgreSQL's configuration, and whether it was undone. */
+/** Records a manual change of PostgreSQL's configuration, and whether it was undone. */
 export function noteDrift(state: ClusterState, command: Command, change: ChangeOf<"note-drift">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -25,7 +28,10 @@ export function noteDrift(state: ClusterState, command: Command, change: ChangeO
 
 const SESSIONS_NAMED = 5;
 
-/** The sessions that a standby has ended, because commits waited for its replay. */
+/**
+ * Records what a member did to unblock its standby's replay while commits were waiting for it, and which
+ * sessions it terminated.
+ */
 export function noteReplayFreed(
   state: ClusterState,
   command: Command,
@@ -38,7 +44,7 @@ export function noteReplayFreed(
   return accept(state, event(command, "replay.freed", { member: member.name, how, ...named }));
 }
 
-/** Privileged roles that a break-glass superuser has left behind. */
+/** Records the privileged roles that a break-glass superuser has left behind. */
 export function notePowerfulRoles(
   state: ClusterState,
   command: Command,
@@ -49,7 +55,9 @@ export function notePowerfulRoles(
   return accept(state, event(command, "break-glass.left-behind", { role, names }));
 }
 
-/** Privileged roles. They need a password under rules that no admin set. */
+/**
+ * Stores the list of privileged roles. They need a password under `pg_hba.conf` rules that no admin has set.
+ */
 export function recordPowerfulRoles(
   state: ClusterState,
   _command: Command,

@@ -1,6 +1,8 @@
 /**
- * Removes a member in steps: `remove-member` marks it, the leader takes it out of the cohort and out of the voters, and `forget-member`
- * deletes it. Only its id is kept, which can never take part again.
+ * Removes a member in steps:
+ * 1. `remove-member` sets its flag `isLeaving`.
+ * 2. The leader takes it out of the synchronous standbys, and then out of the Raft group.
+ * 3. `forget-member` deletes it. Only a tombstone remains, so that its id can never take part again.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -15,10 +17,10 @@ import { isOnlyHead } from "../site/heads.ts";
 import { isPasswordFrozen } from "../site/member-login.ts";
 import { type ClusterState, isNamedByReign, memberById, type RemovedMember } from "../state.ts";
 
-/** How many removed members are remembered. The oldest are forgotten. */
+/** How many removed members are remembered. The oldest are dropped first. */
 const REMOVED_MAX = 200;
 
-/** Starts a removal, unless something prevents it. */
+/** Starts the removal of a member, unless something prevents it. */
 export function removeMember(
   state: ClusterState,
   command: Command,
@@ -41,7 +43,10 @@ export function removeMember(
   );
 }
 
-/** Marks a member as being removed, with an operation that shows the progress. The error is the refusal. */
+/**
+ * Sets the member's flag `isLeaving`, and starts an operation that shows the progress. The error is the
+ * refusal of the command.
+ */
 export function startRemoval(
   state: ClusterState,
   command: Command,
@@ -61,7 +66,7 @@ export function startRemoval(
   return begun.ok ? ok(withMember(begun.value, { ...member, isLeaving: true })) : begun;
 }
 
-/** Completes a removal: only the record of the removed member stays. */
+/** Completes a removal. Only a tombstone of the member remains. */
 export function forgetMember(
   state: ClusterState,
   command: Command,
@@ -81,7 +86,10 @@ export function forgetMember(
   );
 }
 
-/** Several members propose it, so a repetition changes nothing. */
+/**
+ * Records that a removed member has erased the cluster's secrets. Several members propose this command, so a
+ * repetition changes nothing.
+ */
 export function noteErased(
   state: ClusterState,
   command: Command,
@@ -97,7 +105,7 @@ export function noteErased(
   );
 }
 
-/** Deletes members, keeps their records, and drops join tokens that were bound to them. */
+/** Replaces members with tombstones, and drops the join tokens that were bound to them. */
 export function withoutMembers(state: ClusterState, command: Command, gone: readonly Member[]): ClusterState {
   const ids = new Set(gone.map(({ id }) => id));
   const tombstones = gone.map(
@@ -116,7 +124,10 @@ export function withoutMembers(state: ClusterState, command: Command, gone: read
   };
 }
 
-/** A member that is appointed primary can be neither removed nor stopped: only it had every commit, and that is more important. */
+/**
+ * Cancels the removal or the stop of a member that has been chosen as successor. It was the only member with
+ * every commit, which matters more than the operator's request.
+ */
 export function stayAfterAll(state: ClusterState, command: Command, id: MemberId): ClusterState {
   const member = memberById(state, id);
   if (member === undefined || shouldRun(member)) return state;

@@ -1,4 +1,7 @@
-/** Planned restarts: requested, advanced by the leader, and controlled by operators. */
+/**
+ * Applies the commands of a planned restart: the request, the leader's steps, and an operator's pause,
+ * resumption or cancellation.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -11,7 +14,7 @@ import { reignFollowedBy } from "../site/followed-reign.ts";
 import { type ClusterState, memberById, memberName, type Reign } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 
-/** The leader decides about the order and the moment. */
+/** Records the request for a restart. The leader decides in which order and when the members restart. */
 export function planRestart(
   state: ClusterState,
   command: Command,
@@ -49,12 +52,17 @@ function whyNot(state: ClusterState, memberId: MemberId): RefusalCode | null {
   return member.stopped === undefined ? null : "member-stopped";
 }
 
-/** The restart's turn for this member. */
+/**
+ * Describes the restart's step for one member, so that it can be checked for conflicts with other operations.
+ */
 export function wantedStep({ operationId }: PlannedRestart, memberId: MemberId): Wanted {
   return { kind: "restart", memberId, phase: NEXT_STEP, partOf: operationId };
 }
 
-/** From here on the member stops the named server instance and starts another. */
+/**
+ * Starts the step of one member. Once this is applied, the member stops the named server instance and starts
+ * a new one.
+ */
 export function beginRestartStep(
   state: ClusterState,
   command: Command,
@@ -79,11 +87,18 @@ export function beginRestartStep(
   );
 }
 
+/**
+ * Checks whether the method fits the member's role: `in-place` for the primary, and `standby` for any other
+ * member.
+ */
 function isOf({ primaryId }: Reign, memberId: MemberId, method: "standby" | "in-place"): boolean {
   return (memberId === primaryId) === (method === "in-place");
 }
 
-/** The step is over: the member is back, or something else has happened. */
+/**
+ * Finishes the current step, because the member is back, or because something else has made the step
+ * obsolete.
+ */
 export function endRestartStep(
   state: ClusterState,
   command: Command,
@@ -110,7 +125,10 @@ export function endRestartStep(
   );
 }
 
-/** An operator pauses, resumes or cancels a planned restart. The member in progress comes back in any case. */
+/**
+ * Applies an operator's request to pause, resume or cancel a planned restart. A member that is already
+ * restarting finishes its restart in any case.
+ */
 export function steerRestart(
   state: ClusterState,
   command: Command,

@@ -1,4 +1,7 @@
-/** How a cluster comes to be: it is formed, PostgreSQL is initialised, and its feature level rises. */
+/**
+ * Applies the commands that set a cluster up: forming it, initializing PostgreSQL, and raising the feature
+ * level.
+ */
 
 import { assert } from "../../base/assert.ts";
 import type { Generation } from "../../base/ids.ts";
@@ -16,7 +19,7 @@ import { droppedSlotsWith } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
 
-/** The first command of every log. */
+/** Creates the initial cluster state. `form` is the first command of every Raft log. */
 export function form(command: Command, change: ChangeOf<"form">): Applied {
   const state: ClusterState = {
     clusterId: change.clusterId,
@@ -47,7 +50,10 @@ export function form(command: Command, change: ChangeOf<"form">): Applied {
   );
 }
 
-/** Chooses the member whose PostgreSQL comes first: a new one, or the one that it finds. */
+/**
+ * Chooses the member that provides the cluster's first PostgreSQL, either by running `initdb` or by adopting
+ * an existing server.
+ */
 export function initialize(state: ClusterState, command: Command, change: ChangeOf<"initialize">): Applied {
   if (state.initialization !== null) return refuse(state, "already-initialized");
   const member = memberById(state, change.memberId);
@@ -73,7 +79,10 @@ export function initialize(state: ClusterState, command: Command, change: Change
   );
 }
 
-/** initdb is done: from here on this is the cluster's data, and no other. */
+/**
+ * Records the system identifier of the first PostgreSQL. From then on, only data with this identifier belongs
+ * to the cluster.
+ */
 export function recordSystem(
   state: ClusterState,
   command: Command,
@@ -90,13 +99,13 @@ export function recordSystem(
   );
 }
 
-/** Members may write what the release before does not understand. */
+/** Raises the feature level, which allows members to write what the previous release does not understand. */
 export function raiseFeatureLevel(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"raise-feature-level">,
 ): Applied {
-  // A binary that was put back to an older one must stop here instead of misunderstanding what comes next.
+  // A binary that was downgraded must stop here, instead of misreading the entries that follow.
   assert(
     change.level <= FEATURE_LEVEL,
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,

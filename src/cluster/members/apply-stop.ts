@@ -1,6 +1,7 @@
 /**
- * Operators stop PostgreSQL on one member, and start it again. The mark stays in the cluster state, so the member stays stopped after a
- * reboot. The leader takes the member out of the cohort first (`roadmap/0017-upstreams.md`).
+ * Applies an operator's requests to stop PostgreSQL on one member, and to start it again. The member's field
+ * `stopped` is in the cluster state, so PostgreSQL stays stopped after a reboot. The leader first takes the
+ * member out of the synchronous standbys (`roadmap/0017-upstreams.md`).
  */
 
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
@@ -13,7 +14,7 @@ import { isOnlyHead } from "../site/heads.ts";
 import { mayDegrade } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 
-/** Marks a member as stopped, unless commits would wait. */
+/** Records that the member is to be stopped, unless commits would block without it. */
 export function stopMember(state: ClusterState, command: Command, change: ChangeOf<"stop-member">): Applied {
   const { memberId, operationId, reason, isHostAway } = change;
   const [member, reign] = [memberById(state, memberId), reignFollowedBy(state)];
@@ -49,14 +50,19 @@ export function stopMember(state: ClusterState, command: Command, change: Change
   );
 }
 
-/** One of the members that are left is the primary, and a commit needs k of the others. */
+/**
+ * Checks whether commits would block without this member. One of the remaining members must be the primary,
+ * and a commit needs `k` of the others, unless the spec allows `k` to be reduced.
+ */
 function wouldBlock({ members, spec }: ClusterState, reign: Reign, id: Member["id"]): boolean {
   const left = members.filter((each) => each.id !== id && each.kind === "data" && shouldRun(each));
   const { k } = reign.pendingCohort ?? reign.cohort;
   return left.length === 0 || (left.length - 1 < k && !mayDegrade(spec));
 }
 
-/** Removes the mark: the member starts PostgreSQL by itself, and follows the primary. */
+/**
+ * Clears the member's field `stopped`. The member then starts PostgreSQL by itself, and follows the primary.
+ */
 export function startMember(
   state: ClusterState,
   command: Command,
@@ -82,7 +88,7 @@ export function startMember(
   );
 }
 
-/** The state without the mark of a stop. */
+/** Returns the state without the member's field `stopped`. */
 export function withoutStop(state: ClusterState, id: Member["id"]): ClusterState {
   const member = memberById(state, id);
   if (member?.stopped === undefined) return state;

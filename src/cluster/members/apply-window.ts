@@ -1,4 +1,7 @@
-/** The record of maintenance windows. No schedule is evaluated here: members may have different tables of time zones. */
+/**
+ * Applies the commands that record the use of maintenance windows. No schedule is evaluated here, because
+ * members may have different time zone databases, and must still compute the same state.
+ */
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
@@ -6,7 +9,10 @@ import type { ClusterState } from "../state.ts";
 import { planRestart } from "./apply-restart.ts";
 import { BY_WINDOW, recordUnder } from "./window.ts";
 
-/** Each window begins one restart at most, whichever leader asks. */
+/**
+ * Starts the restart of a maintenance window. Each window starts at most one restart, whichever leader
+ * proposes it.
+ */
 export function beginWindowRestart(
   state: ClusterState,
   command: Command,
@@ -27,7 +33,10 @@ export function beginWindowRestart(
   };
 }
 
-/** Replaces the notes on a pending restart, unless they are about another spec. */
+/**
+ * Replaces the leader's record of a pending restart, unless the command refers to another generation of the
+ * spec.
+ */
 export function noteWindow(state: ClusterState, _: Command, change: ChangeOf<"note-window">): Applied {
   if (state.windows === undefined || change.generation !== state.generation)
     return refuse(state, "stale-generation");
@@ -35,7 +44,7 @@ export function noteWindow(state: ClusterState, _: Command, change: ChangeOf<"no
   return accept({ ...state, windows: change.pending === null ? rest : { ...rest, pending: change.pending } });
 }
 
-/** The state with the record that belongs to this new spec. */
+/** Returns the state with its record of maintenance windows adjusted to a new spec. */
 export function withWindowsUnder(state: ClusterState, spec: ClusterSpec, atMs: number): ClusterState {
   const { windows: before, ...rest } = state;
   const windows = recordUnder(before, state.spec.maintenance, spec.maintenance, atMs);

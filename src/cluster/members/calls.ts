@@ -1,7 +1,7 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { DataOrigin } from "./data-origin.ts";
 
-/** A member's PostgreSQL reads its settings again. */
+/** The call that makes a member's PostgreSQL reload its configuration. */
 export const RELOAD = hostCall({
   method: "reload",
   deadlineMs: 5_000,
@@ -9,7 +9,7 @@ export const RELOAD = hostCall({
   answer: trusted<object>,
 });
 
-/** How the data of a member's server was made. Releases before 0.5.0 do not answer. */
+/** The call that reads the `initdb` options of a member's data. Releases before 0.5.0 do not answer it. */
 export const READ_ORIGIN = hostCall({
   method: "read-origin",
   deadlineMs: 4_000,

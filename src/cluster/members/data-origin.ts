@@ -1,8 +1,11 @@
-/** What `initdb` was told for the cluster's data. */
+/** The options with which `initdb` created the cluster's data. */
 export interface DataOrigin {
   readonly encoding: string;
   readonly locale: string;
-  /** `locale` says all: the provider is libc, and characters are classified by it too. */
+  /**
+   * Whether `locale` describes the locale completely: the provider is libc, and `LC_CTYPE` equals
+   * `LC_COLLATE`.
+   */
   readonly isWhole: boolean;
   readonly walSegmentMb: number;
 }

@@ -1,40 +1,63 @@
-/** The orderly end of a host or pod. Its supervisor carries it out, and its member adds what needs the cluster. */
+/**
+ * Types and deadlines for the orderly shutdown of a host or pod. The supervisor carries the shutdown out, and
+ * the member does the parts that need the cluster.
+ */
 
 /**
- * `handing-over`: a primary gets a successor. `draining`: running transactions end. `in-turn`: members that end together stop in an order.
- * `stopping`: PostgreSQL shuts down.
+ * The steps of a host's shutdown, in order:
+ * - `handing-over`: a primary switches over to another member.
+ * - `draining`: running transactions finish.
+ * - `in-turn`: members that shut down together wait for each other, so that they stop in the right order.
+ * - `stopping`: PostgreSQL shuts down.
  */
 export type EndingStep = "handing-over" | "draining" | "in-turn" | "stopping" | "stopped";
 
-/** Part of a member's status. */
+/** The part of a member's status that shows that its host is shutting down. */
 export interface EndingStatus {
   readonly step: EndingStep;
 }
 
 export interface Ending extends EndingStatus {
-  /** No transaction here is worth waiting for: none has run for long, or commits wait for standbys anyway. */
+  /**
+   * Whether no transaction on this server is worth waiting for, because none has run for long, or because
+   * commits are waiting for standbys anyway.
+   */
   readonly isCalm: boolean;
-  /** The time for transactions is over. */
+  /** Whether the time for transactions to finish has run out. */
   readonly isLate: boolean;
-  /** What it waits for, or has not waited for any longer, oldest first. */
+  /** Messages on what the shutdown waits for or has stopped waiting for, oldest first. */
   readonly notes: readonly string[];
-  /** Why PostgreSQL has not ended cleanly. Absent: it has, did not run, or is not `stopped` yet. */
+  /**
+   * Why PostgreSQL has not shut down cleanly. Absent if it has, if it was not running, or if the step is not
+   * `stopped` yet.
+   */
   readonly problem?: string;
 }
 
-/** In milliseconds from the beginning. */
+/** The deadlines within a shutdown, in milliseconds from its start. */
 export interface EndingTimes {
-  /** Until then the pooler still accepts clients, while Services and load balancers learn that it does not serve. */
+  /**
+   * Until this time the pooler still accepts clients, while Services and load balancers learn that it is
+   * going away.
+   */
   readonly withdrawMs: number;
+  /** Running transactions are waited for until this time. */
   readonly drainMs: number;
-  /** PostgreSQL is told to stop then at the latest. The rest is for its checkpoint. */
+  /**
+   * The latest time at which PostgreSQL is signalled to stop. The remaining time is for its shutdown
+   * checkpoint.
+   */
   readonly stopMs: number;
 }
 
 const WITHDRAW_MS = 5_000;
 const RESERVE_MS_MIN = 15_000;
 
-/** Divides one deadline. @param drainMs absent: most of what the checkpoint leaves. */
+/**
+ * Divides the total time of a shutdown among its steps.
+ * @param drainMs is the time for running transactions. If absent, they get most of the time that is not
+ * reserved for the checkpoint.
+ */
 export function endingTimes(withinMs: number, drainMs?: number): EndingTimes {
   const stopMs = withinMs - Math.max(withinMs / 3, Math.min(withinMs / 2, RESERVE_MS_MIN));
   const latestMs = (stopMs * 3) / 4;
@@ -45,7 +68,10 @@ export function endingTimes(withinMs: number, drainMs?: number): EndingTimes {
   };
 }
 
-/** These would start PostgreSQL, or begin work on its data. */
+/**
+ * The actions that are refused during a shutdown, because they would start PostgreSQL or start work on its
+ * data.
+ */
 export const NOT_WHILE_ENDING = [
   "start",
   "restart-in-place",
@@ -56,6 +82,6 @@ export const NOT_WHILE_ENDING = [
   "fetch-wal",
 ] as const;
 
-/** Why nothing starts, with the way back. */
+/** The message that explains why PostgreSQL does not start after a shutdown, and how to undo that. */
 export const WHY_ENDED =
   "its host or pod is shutting down, so PostgreSQL starts only after the next boot, or after 'guacamole shutdown --cancel' there";

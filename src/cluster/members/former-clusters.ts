@@ -1,77 +1,120 @@
 /**
- * The clusters that this one was recovered from. Their members may boot again, and would be a second writer, so they are told to stop.
+ * Describes the *former clusters*, from which this cluster was recovered. Their members may boot again and
+ * would then run a second primary, so they get a notice to stop.
  *
- * A recovery does not prove that they were lost: it may be a drill, or have run on a copy of a host. So unless an operator has confirmed
- * it, a member that knows its cluster to have lived on objects, and then nobody is stopped (`roadmap/0003-consensus.md`).
+ * A recovery does not prove that the former cluster was lost: it may be a drill, or may have run on a copy of
+ * a host. So unless an operator has confirmed the recovery, a member that knows that its cluster has kept
+ * running objects to the notice, and then no member is stopped (`roadmap/0003-consensus.md`).
  */
 import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import type { Member } from "../member.ts";
 
-/** `none`: it may be a drill. `presumed`: they stop unless one of them objects. `confirmed`: they stop. */
+/**
+ * How firmly this cluster claims to replace a former cluster:
+ * - `none`: the recovery may be a drill, so the former members keep running.
+ * - `presumed`: the former members stop, unless one of them objects.
+ * - `confirmed`: the former members stop in any case.
+ */
 export type Claim = "none" | "presumed" | "confirmed";
 
 export interface FormerCluster {
   readonly clusterId: ClusterId;
-  /** With the survivor: if the recovery ran on a copy, the original answers at its address. */
+  /**
+   * The members of the former cluster. The survivor is included, because if the recovery ran on a copy, the
+   * original still answers at that address.
+   */
   readonly members: readonly Pick<Member, "id" | "name" | "peerAddress">[];
   readonly claim: Claim;
   readonly recoveredAtMs: number;
   readonly survivorId: MemberId;
-  /** Where the survivor's log ended. Absent: the state came from a backup. */
+  /** The index at which the survivor's Raft log ended. Absent if the state came from a backup. */
   readonly logIndex?: LogIndex;
 }
 
-/** What a member of a former cluster is told. */
+/** The notice that a member of a former cluster receives about the recovery. */
 export interface Notice extends Omit<FormerCluster, "members" | "claim"> {
-  /** `question`: it only says whether it would object. */
+  /**
+   * With `question`, the receiver only answers whether it would object, and does not stop. The other values
+   * are as in `Claim`.
+   */
   readonly force: "question" | "presumed" | "confirmed";
-  /** What a member has objected before. Each member that hears it keeps it, so it does not depend on one disk on either side. */
+  /**
+   * An objection that a member has raised earlier. Each member that receives it stores it, so that it does
+   * not depend on a single disk in either cluster.
+   */
   readonly objection?: Objection;
 }
 
+/**
+ * The reasons for which a member of a former cluster refuses to stop:
+ * - `survivor-takes-part`: the survivor is still active in the member's cluster, so the recovery ran on a
+ *   copy.
+ * - `survivor-is-no-member`: the survivor is not a member of that cluster.
+ * - `lived-on`: that cluster has been in use since the recovery.
+ */
 export const OBJECTIONS = ["survivor-takes-part", "survivor-is-no-member", "lived-on"] as const;
 export type Objection = (typeof OBJECTIONS)[number];
 export type Verdict = Objection | "agrees" | "stops";
 
-/** Whether it is a reason for which a member does not stop. */
+/**
+ * Checks whether a value is an objection, which is a reason why a member of a former cluster does not stop.
+ */
 export function isObjection(value: unknown): value is Objection {
   return OBJECTIONS.some((each) => each === value);
 }
 
-/** Members that boot again within reach are told in seconds. A cluster that has had a leader for so long is in use. */
+/**
+ * A former cluster that has had a leader for this long after the recovery counts as in use. Reachable members
+ * that merely boot again get their notice within seconds.
+ */
 const IN_USE_MS = 60_000;
 
-/** A member of a former cluster that runs. */
+/** A member of a former cluster that is found to be running. */
 export interface HeardFormer {
-  /** Its name, or its id if it joined after the state that was recovered. */
+  /** The member's name, or its id if it joined later than the state that was recovered. */
   readonly name: string;
   /**
-   * Why it still runs. `no-answer`: its release cannot be told. `not-told`: the claim is `none`. `agrees`: others are still asked.
-   * `other-recovery`: its cluster is not a former one, but has the same origin.
+   * Why the member is still running. Besides an objection, that can be:
+   * - `no-answer`: its release does not understand notices.
+   * - `not-told`: it gets no notice, because the claim is `none`.
+   * - `agrees`: it would stop, but other members are still being asked.
+   * - `other-recovery`: its cluster is not a former cluster, but has the same origin as this one.
    */
   readonly why: Objection | "agrees" | "no-answer" | "not-told" | "other-recovery";
 }
 
-/** Part of a member's status. */
+/** The part of a member's status that concerns former clusters. */
 export interface FormersReport {
-  /** Members of the clusters that this one was recovered from, which run. Absent: it hears none. */
+  /**
+   * The running members of the clusters from which this one was recovered. Absent if this member has contact
+   * with none.
+   */
   readonly formerMembers?: readonly HeardFormer[];
 }
 
-/** What a member knows of its own cluster when it gets a notice. Times are of its wall clock. */
+/** What a member knows about its own cluster when it receives a notice. Times are by its wall clock. */
 export interface OwnKnowledge {
   readonly selfId: MemberId;
   readonly members: readonly Pick<Member, "id" | "logIndex">[];
   readonly isSurvivorConnected: boolean;
-  /** When it last had a command or a leader before this process started. Members that boot again soon have both, too. */
+  /**
+   * When the member last had a command or a leader before this process started. The current process is judged
+   * by `led` instead, because members that boot again soon have commands and a leader, too.
+   */
   readonly workedAtMs: number | null;
-  /** When this process first and last had a leader, whatever lay between. */
+  /**
+   * When this process first and last had a leader, regardless of gaps in between. Null if it has never had
+   * one.
+   */
   readonly led: { readonly fromMs: number; readonly untilMs: number } | null;
-  /** What it has answered to this recovery before. */
+  /** The objection that this member has already raised against this recovery, or null. */
   readonly objection: Objection | null;
 }
 
-/** What a member does with a notice for its cluster. */
+/**
+ * Decides how a member responds to a notice that its cluster was replaced: it stops, agrees to stop, or
+ * objects.
+ */
 export function judgeNotice(notice: Notice, own: OwnKnowledge): Verdict {
   if (notice.force === "confirmed") return "stops";
   const objection = own.objection ?? objectionTo(notice, own) ?? notice.objection;

@@ -1,16 +1,23 @@
 /**
- * A majority is gone for good: one member continues alone, as a new cluster of one, because an operator decided so.
+ * Recovers from the permanent loss of the Raft majority. By an operator's decision, one member (the
+ * *survivor*) continues as a new cluster with no other members.
  *
- * The survivor's state may be old: the others may have committed entries, appointments among them, that never reached it, and a backup of
- * the state may be from any time. Supervisors remember those epochs, and refuse older ones. So **every recovery ends the epoch, and the next
- * one is above all that any host can know**. The epoch that ends gets the number just below, and one rule that names only the survivor.
+ * The survivor's state may be outdated. The other members may have committed entries that never reached it,
+ * including the choice of new primaries, and a backup of the state may be of any age. Supervisors remember
+ * the epochs of those primaries, and refuse older ones. So **every recovery ends the current epoch, and the
+ * next epoch is higher than any that a host can know**. The ending epoch is renumbered to the number just
+ * below. What happens next depends on the survivor:
  *
- * - If the operator makes the survivor primary (`makePrimary`), he accepts the loss of commits that the others acknowledged. It pledges, has
- *   everything that the rule can ask for, and is appointed. These are the usual steps, and no second way to make a primary. A server that
- *   runs as primary is appointed as it is (`decision/members/going-on.ts`).
- * - The same happens unasked if the state names the survivor as primary, unless its supervisor shows that it has followed another since.
- * - Otherwise a successor may have been appointed, and may run. The epoch is *abandoned*: nobody is appointed, and the survivor's PostgreSQL
- *   stays a standby. It does not matter that the survivor alone could satisfy the rules that it knows, because those may be old too.
+ * - If the operator makes the survivor primary (`makePrimary`), the operator accepts the loss of commits that
+ *   only the others acknowledged. The ending epoch gets the survivor as its only synchronous standby. So the
+ *   survivor's own pledge is enough, and it is chosen as successor. These are the usual steps of a failover,
+ *   not a second method of creating a primary. A server that is running as primary is chosen without a
+ *   restart (`decision/members/going-on.ts`).
+ * - The same happens automatically if the state names the survivor as primary, unless its supervisor shows
+ *   that it has followed another primary since.
+ * - Otherwise a successor may have been chosen, and may be running. The epoch is *abandoned*: no successor is
+ *   chosen, and the survivor's PostgreSQL stays a standby. That holds even if the survivor's pledge would be
+ *   enough for the synchronous standbys in its state, because those may be outdated too.
  */
 
 import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
@@ -30,9 +37,15 @@ import { formerClustersAfter } from "./apply-former.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
 
-/** More epochs than a lost majority can have used since the survivor last heard of one. */
+/**
+ * How many epochs a recovery skips if it cannot use the time. This is more than the lost majority can have
+ * used since the survivor's last contact with it.
+ */
 const EPOCHS_SKIPPED = 1_000;
-/** From here on members know a recovery that names its epoch, and remembers the cluster that it leaves. */
+/**
+ * The feature level from which members understand a recovery that names its epoch and records the former
+ * cluster.
+ */
 const RECOVERY_LEVEL = 7;
 const RECOVERED = "recovered";
 
@@ -41,7 +54,7 @@ export interface RecoveryRequest {
   readonly memberId: MemberId;
   readonly makePrimary: boolean;
   readonly wallMs: number;
-  /** The newest epoch that the survivor's supervisor knows. 0: nobody has looked. */
+  /** The newest epoch that the survivor's supervisor knows, or 0 if that was not read. */
   readonly promisedEpoch: number;
   readonly newcomer?: NonNullable<ChangeOf<"recover-group">["newcomer"]>;
   readonly former?: NonNullable<ChangeOf<"recover-group">["former"]>;
@@ -49,8 +62,11 @@ export interface RecoveryRequest {
 }
 
 /**
- * What a recovery writes to the log. Its epoch is the time: nothing else tells two recoveries from the same state apart, on one host or on
- * two, and no cluster uses up an epoch each millisecond. A clock that is behind only adds to what is known.
+ * Returns the changes that a recovery writes to the Raft log.
+ *
+ * The new epoch is the current time in milliseconds. Nothing else distinguishes two recoveries from the same
+ * state, on one host or on two, and no cluster uses up an epoch every millisecond. If the clock is behind,
+ * the new epoch is the highest known one plus an offset.
  */
 export function recoveryChanges(
   state: ClusterState,
@@ -65,7 +81,7 @@ export function recoveryChanges(
     : [recovery];
 }
 
-/** Whether a recovery ends this epoch, so that this member is the next primary. */
+/** Checks whether a recovery is ending this epoch in order to make this member the next primary. */
 export function endsFor({ fence, isAbandoned }: Reign, memberId: MemberId): boolean {
   return fence?.reason === RECOVERED && fence.preferredId === memberId && isAbandoned !== true;
 }
@@ -81,17 +97,18 @@ export function recoverGroup(
   if (survivor === undefined) return refuse(state, "member-unknown");
   const canReign = state.systemIdentifier !== null && survivor.kind === "data";
   if (change.makePrimary && !canReign) return refuse(state, "member-unsuitable");
-  // A site that follows is promoted by a command that says what the source has more.
+  // A standby cluster is promoted by a separate command, which states how far its source is ahead.
   if (change.makePrimary && state.following != null) return refuse(state, "following");
   if (change.makePrimary && state.link?.own.offer != null) return refuse(state, "site-ceded");
   const lost = state.members.filter(({ id }) => id !== survivor.id);
-  // Members that still had to trust the other CA are left behind.
+  // A replacement of the CA is completed, because the members that still needed the other CA are left behind.
   const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
   const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
   const epochFloor =
     change.epoch ??
     (((state.epochFloor ?? (state.reign ?? state.following)?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
-  // The operator's word counts for more than a tag or a note: nobody else is left to be primary.
+  // The operator's choice overrides the tag `isNoFailover` and the recorded position of the survivor's data,
+  // because no other member is left to become primary.
   const isChosen = change.makePrimary && change.epoch !== undefined;
   const recovered: ClusterState = {
     ...alone,
@@ -122,7 +139,11 @@ export function recoverGroup(
   );
 }
 
-/** Nobody knows which tokens were revoked after the backup. And unless it is a drill, it may be one whose operator has not said so. */
+/**
+ * Adjusts a state that was recovered from a backup. An operator must confirm its API tokens, because nobody
+ * knows which were revoked after the backup. The retention policy is paused until it is confirmed too,
+ * because the recovery may be a drill that the operator has not declared.
+ */
 function fromBackup(
   state: ClusterState,
   command: Command,
@@ -135,14 +156,21 @@ function fromBackup(
   ]);
 }
 
-/** The tokens that a backup has brought back at that time, unless they had expired or are revoked. */
+/**
+ * Returns the API tokens that a recovery from a backup at `atMs` has restored, except those that had expired
+ * by then or have been revoked.
+ */
 export function recoveredTokens({ tokens }: ClusterState, atMs: number): readonly ApiToken[] {
   return tokens.filter(
     ({ createdAtMs, expiresAtMs = Infinity }) => createdAtMs <= atMs && atMs < expiresAtMs,
   );
 }
 
-/** A cluster from a backup may run beside the one that made it, so the other site does not take its word. */
+/**
+ * Returns the link to the other site after a recovery. The link keeps the cluster id that the other site
+ * knows, unless the state came from a backup: such a cluster may run beside the original, so the other site
+ * must not trust it.
+ */
 function recoverLink(
   { clusterId }: ClusterState,
   { knownAs = clusterId, ...link }: Link,
@@ -151,7 +179,10 @@ function recoverLink(
   return newcomer === undefined ? { ...link, knownAs } : link;
 }
 
-/** The lost members may have made the offer of a handover, and the other site may have taken it. */
+/**
+ * Marks the epoch as abandoned if a site switchover was in progress and the survivor knows of no offer. The
+ * lost members may have made the offer, and the other site may have accepted it.
+ */
 function endangered({ switchover, link }: ClusterState, reign: Reign): Reign {
   return switchover?.toSite === undefined || link?.own.offer != null
     ? reign
@@ -167,7 +198,8 @@ function recoverReign(
   const { memberId: survivorId, makePrimary, epoch } = change;
   const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
-  // Whoever makes the survivor the primary accepts the loss of what it cannot replay.
+  // `doubtedLsn` is dropped, because making the survivor primary accepts the loss of any WAL that it cannot
+  // replay.
   const { doubtedLsn: _doubtedLsn, ...undoubted } = known;
   const ending: Reign = {
     ...undoubted,
@@ -182,14 +214,19 @@ function recoverReign(
     return makePrimary ? ending : { ...known, isAbandoned: true };
   }
   const below = { epoch: (epoch - 1) as Epoch };
-  // Its data may be of any time, so where the state saw an epoch begin says nothing about it.
+  // `appointedAt` is cleared, because the survivor's data may be of any age, so the position at which the
+  // epoch started says nothing about that data.
   if (makePrimary) return { ...ending, ...below, ...takenWithoutPosition(state, ending), appointedAt: null };
   if (isPrimary) return { ...ending, ...below, knownEpoch: reign.epoch };
-  // A recovery that is repeated takes nothing back.
+  // A repeated recovery does not undo an earlier one that is making the survivor primary.
   return endsFor(reign, survivorId) ? { ...reign, ...below } : { ...known, ...below, isAbandoned: true };
 }
 
-/** An initdb that a lost member had started can be done again elsewhere. If it had created a PostgreSQL, it cannot (F7). */
+/**
+ * Returns the initialization that remains after a recovery. One that a lost member had started is dropped, so
+ * that it can be repeated elsewhere, unless it has already created the cluster's data (invariant F7 in
+ * `roadmap/0002-failover.md`).
+ */
 function keepInitialization(state: ClusterState, survivorId: MemberId): ClusterState["initialization"] {
   const { initialization, systemIdentifier } = state;
   const isLost = initialization?.memberId !== survivorId && systemIdentifier === null;
@@ -201,6 +238,7 @@ function endOperations(state: ClusterState, command: Command): ClusterState {
   return closeOperations(state, command, running, line("operation.left-behind", {}));
 }
 
+/** Adds a finished operation to the history, whose log describes the recovery and names the lost members. */
 function tell(
   state: ClusterState,
   command: Command,

@@ -1,4 +1,4 @@
-/** Whether commits go on while a standby restarts. */
+/** Determines whether commits would stall while a standby restarts. */
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../failover/outside-cohort.ts";
 import { type Member, shouldRun } from "../member.ts";
@@ -6,21 +6,25 @@ import { preferredUpstreams } from "../replication/upstreams.ts";
 import type { ClusterState, Reign } from "../state.ts";
 
 interface Standbys {
-  /** Those that stream from the primary, and can acknowledge commits. */
+  /** The standbys that stream from the primary and can acknowledge commits. */
   readonly acknowledging: readonly MemberId[];
   isReached(id: MemberId): boolean;
 }
 
-/** A sentence without its full stop. Null: enough standbys remain. */
+/**
+ * Returns why commits would stall during this member's restart, as a sentence without its full stop. Null if
+ * the restart would not cause a stall.
+ */
 export function whyStall(
   state: ClusterState,
   { cohort, primaryId }: Reign,
   { id, name }: Member,
   { acknowledging, isReached }: Standbys,
 ): string | null {
-  // Commits wait already, or not for this one.
+  // The restart changes nothing if this member acknowledges no commits, or if commits are already stalled.
   if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return null;
-  // Its followers go to the primary first.
+  // Cascading standbys of this member switch to the primary before the restart, so they can acknowledge
+  // commits in its place.
   const followers = state.members.filter((each) => {
     const [upstreamId, other] = preferredUpstreams(state, primaryId, each);
     const mayStepIn = shouldRun(each) && !isNeverSynchronous(state, each) && isReached(each.id);

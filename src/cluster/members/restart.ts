@@ -1,42 +1,59 @@
-/** A planned restart of PostgreSQL in the cluster state: members, method and progress (`roadmap/0011`). */
+/**
+ * Describes a planned restart of PostgreSQL in the cluster state: its members, method and progress
+ * (`roadmap/0011`).
+ */
 import type { Epoch, MemberId } from "../../base/ids.ts";
 
-/** How the primary restarts. `auto`: the way with the shorter interruption. */
+/** How the primary is restarted. `auto` chooses the method with the shorter interruption. */
 export type RestartStrategy = "auto" | "in-place" | "switchover";
 
-/** How long a member may take to come back, unless the request says it. */
+/** How long a member may take to come back from its restart, unless the request sets another timeout. */
 export const RESTART_TIMEOUT_MS = 120_000;
 
 export interface PlannedRestart {
   readonly operationId: string;
   readonly strategy: RestartStrategy;
-  /** Only members with a pending restart. */
+  /** Whether only members with a pending restart are restarted. */
   readonly isPendingOnly: boolean;
-  /** Commits may wait while a standby restarts that they need. */
+  /** Whether a standby may be restarted even if commits stall until it is back. */
   readonly mayStall: boolean;
-  /** How long a member may take to come back. */
+  /** How long a member may take to come back from its restart. */
   readonly timeoutMs: number;
-  /** In the order of the request. The order of the restarts is decided on the way. */
+  /**
+   * The members to restart, in the order of the request. The leader decides the actual order step by step.
+   */
   readonly targets: readonly RestartTarget[];
-  /** The present step. Null: there is none. */
+  /** The step that is in progress. Null if no member is restarting. */
   readonly step: RestartStep | null;
-  /** An operator paused it: no further member is restarted. Absent: nobody did. */
+  /** True if an operator has paused the restart, so that no further member is restarted. */
   readonly isPaused?: boolean;
-  /** An operator cancelled it. The member in progress comes back first. Absent: nobody did. */
+  /**
+   * The operator who has cancelled the restart. The member that is restarting comes back first. Absent if the
+   * restart was not cancelled.
+   */
   readonly cancelledBy?: string;
-  /** The maintenance window began it, and it ends with that. Absent: an operator did. */
+  /**
+   * True if the maintenance window started the restart, which then ends with the window. Absent if an
+   * operator started it.
+   */
   readonly isOfWindow?: true;
 }
 
 export interface RestartTarget {
   readonly memberId: MemberId;
-  /** The server instance at the time of the request. While it runs, the member still has to restart. */
+  /**
+   * The server instance that was running at the time of the request. As long as that instance runs, the
+   * member still has to restart.
+   */
   readonly instance: string;
-  /** How often it was restarted. */
+  /** How many times this operation has restarted the member. */
   readonly restarts: number;
 }
 
-/** The restart of one member. The member stops only this server instance, however often it receives the step. */
+/**
+ * The restart of one member. The member stops only the server instance `instance`, however often it receives
+ * the step.
+ */
 export interface RestartStep {
   readonly memberId: MemberId;
   readonly instance: string;

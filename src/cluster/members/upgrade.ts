@@ -1,7 +1,7 @@
 /**
- * An upgrade that is not finished: every member runs a release that supports more than the cluster's feature level. The level rises one
- * day after the last member was upgraded, or when an operator finishes the upgrade. Until then each member can go back to the previous
- * release.
+ * Detects an unfinished upgrade of guacamole: every member runs a release that supports more than the
+ * cluster's feature level. The level rises one day after the last member was upgraded, or when an operator
+ * finishes the upgrade. Until then each member can be downgraded to the previous release.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
@@ -11,14 +11,16 @@ import type { ClusterState } from "../state.ts";
 export const WAY_BACK_MS = 24 * 3_600_000;
 
 export interface PendingUpgrade {
-  /** The feature level that every member supports. */
+  /** The highest feature level that every member supports. */
   readonly level: number;
-  /** When the level rises automatically, by wall clocks. */
+  /** The wall-clock time at which the feature level rises automatically. */
   readonly finishesAtMs: number;
 }
 
 /**
- * @param statusOf the present status of a member; null: it is not heard, and may run any release.
+ * Returns the unfinished upgrade.
+ * @param statusOf returns a member's current status, or null if the member is unreachable and so may run any
+ * release.
  * @returns null if no upgrade is pending, or if the release of a member is unknown.
  */
 export function pendingUpgrade(

@@ -1,75 +1,93 @@
-/** The maintenance window, in which pending restarts happen by themselves (`roadmap/0011`). */
+/**
+ * Describes the maintenance window, in which pending restarts are carried out automatically (`roadmap/0011`).
+ */
 import { isSameJson } from "../../base/json-hash.ts";
 import { DEFAULT_TIME_ZONE, lastDue, nextDue, type Schedule } from "../../base/schedule.ts";
 
 export interface MaintenanceSpec {
-  /** When a window opens: a text of `base/schedule.ts`. */
+  /** When a window opens, in the syntax of `base/schedule.ts`. */
   readonly schedule: string;
-  /** Elapsed time, so a change of summer time makes no window longer or shorter. */
+  /**
+   * The length of a window in elapsed time, so a change to or from daylight saving time does not affect it.
+   */
   readonly durationMs: number;
-  /** Absent: UTC. */
+  /** The time zone of the schedule. If absent, it is UTC. */
   readonly timeZone?: string;
   readonly restartPending: boolean;
 }
 
-/** What the cluster remembers of its windows. All times are of wall clocks. */
+/** What the cluster state records about its maintenance windows. All times are wall-clock times. */
 export interface WindowRecord {
-  /** Only a window that opens later may be used: the start of the last one that was, or the time when the section was changed. */
+  /**
+   * Only a window that opens after this time may be used. It is the start of the last window that was used,
+   * or the time when the spec's section `maintenance` was changed.
+   */
   readonly afterMs: number;
-  /** The last restart that a window began. Absent: none since the section was changed. */
+  /**
+   * The last restart operation that a window started. Absent if there was none since the spec's section
+   * `maintenance` was changed.
+   */
   readonly operationId?: string;
-  /** Absent: no restart is pending. */
+  /** Absent if no restart is pending. */
   readonly pending?: PendingRestart;
 }
 
-/** The leader's notes on a pending restart, so that the next leader and `status` have them. */
+/** What the leader has recorded about a pending restart, for the next leader and for `guacamole status`. */
 export interface PendingRestart {
   readonly sinceMs: number;
-  /** The last obstacle inside a window. Absent: there was none. */
+  /** The last reason for which the restart had to wait during a window. Absent if it has not had to wait. */
   readonly waited?: WindowNote & { readonly atMs: number };
-  /** The last window that has passed without the restart. Absent: none has. */
+  /** The last window that has passed without the restart. Absent if no window was missed. */
   readonly missed?: WindowNote;
 }
 
+/** A window, identified by its start, with the reason why the restart did not take place in it. */
 export interface WindowNote {
   readonly startMs: number;
-  /** A clause. */
+  /** Why the restart did not take place, as a clause. */
   readonly why: string;
 }
 
-/** The author of the restarts that a window begins. */
+/** The name that is recorded as the author of restarts that a window starts. */
 export const BY_WINDOW = "maintenance window";
 
 function scheduleOf({ schedule, timeZone = DEFAULT_TIME_ZONE }: MaintenanceSpec): Schedule {
   return { text: schedule, timeZone };
 }
 
-/** The start of the first window that opens after this moment. */
+/** Returns the start of the first window that opens after `afterMs`. */
 export function nextStart(spec: MaintenanceSpec, afterMs: number): number {
   return nextDue(scheduleOf(spec), afterMs);
 }
 
-/** The last start after `afterMs` and up to `untilMs`. Null: there is none. */
+/**
+ * Returns the start of the last window that opens after `afterMs` and no later than `untilMs`. Null if there
+ * is none.
+ */
 export function lastStart(spec: MaintenanceSpec, afterMs: number, untilMs: number): number | null {
   const firstMs = nextStart(spec, afterMs);
-  // Mostly there is one at most, which spares the search.
+  // Usually at most one window opens in the range, so searching on from the first one is cheap.
   return firstMs > untilMs ? null : (lastDue(scheduleOf(spec), firstMs, untilMs) ?? firstMs);
 }
 
-/** The start of the window that is open; of several that overlap, the last. Null: none is open. */
+/**
+ * Returns the start of the window that is open now, or of the latest one if several overlap. Null if no
+ * window is open.
+ */
 export function openStart(spec: MaintenanceSpec, nowMs: number): number | null {
   return lastStart(spec, nowMs - spec.durationMs, nowMs);
 }
 
-/** The start of the first window that may still begin a restart. It may be open. */
+/** Returns the start of the first window that may still start a restart. That window may already be open. */
 export function usableStart(spec: MaintenanceSpec, { afterMs }: WindowRecord, nowMs: number): number {
   const openMs = openStart(spec, nowMs);
   return openMs !== null && openMs > afterMs ? openMs : nextStart(spec, Math.max(nowMs, afterMs));
 }
 
 /**
- * The record under a new spec. A window that is open when the section changes is not used, so whoever mistypes a schedule or a zone sees the
- * next windows before anything restarts. Undefined: there is no section.
+ * Returns the record of windows after a change of the spec, or undefined if the new spec has no section
+ * `maintenance`. A window that is open when that section changes is not used. So an operator who mistypes a
+ * schedule or a time zone sees the next windows before anything restarts.
  */
 export function recordUnder(
   record: WindowRecord | undefined,

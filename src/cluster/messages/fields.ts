@@ -1,4 +1,7 @@
-/** Readers for the fields of a request. Each returns the checked value, or throws an error that names the field. */
+/**
+ * Readers for the fields of a request to the supervisor. Each reader returns the checked value, or throws an
+ * error that names the field.
+ */
 
 import { type ClusterId, type Epoch, parseClusterId, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
@@ -21,12 +24,14 @@ type OptionalIn<S extends Shape> = {
   [Name in keyof S]: undefined extends ReturnType<S[Name]> ? Name : never;
 }[keyof S];
 
-/** The object that a shape reads. A field is optional if its reader can return `undefined`. */
+/**
+ * The type of the object that is read with a shape. A field is optional if its reader can return `undefined`.
+ */
 export type ObjectOf<S extends Shape> = {
   readonly [Name in Exclude<keyof S, OptionalIn<S>>]: ReturnType<S[Name]>;
 } & { readonly [Name in OptionalIn<S>]?: Exclude<ReturnType<S[Name]>, undefined> };
 
-/** Fields that the shape does not name are dropped. */
+/** Creates a reader for an object of the given shape. Fields that the shape does not name are dropped. */
 export function object<S extends Shape>(shape: S): Reader<ObjectOf<S>> {
   return (value, name) => {
     const fields = record(value, name);
@@ -35,42 +40,44 @@ export function object<S extends Shape>(shape: S): Reader<ObjectOf<S>> {
   };
 }
 
-/** An absent field stays absent. */
+/** Creates a reader for a field that may be absent. An absent field is also absent in the result. */
 export function optional<Value>(read: Reader<Value>): Reader<Value | undefined> {
   return (value, name) => (value === undefined ? undefined : read(value, name));
 }
 
-/** The field must be there, and may be null. */
+/** Creates a reader for a field that must be present, but may be null. */
 export function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
   return (value, name) => (value === null ? null : read(value, name));
 }
 
-/** An absent field counts as null. */
+/** Creates a reader that returns null for a field that is absent or null. */
 export function orNull<Value>(read: Reader<Value>): Reader<Value | null> {
   return (value, name) => (value == null ? null : read(value, name));
 }
 
-/** The sender may leave the field out, or send null. */
+/** Creates a reader that returns `fallback` for a field that is absent or null. */
 export function defaulted<Value>(read: Reader<Value>, fallback: Value): Reader<Value | undefined> {
   return (value, name) => (value == null ? fallback : read(value, name));
 }
 
-/** A field that the member adds for itself. The supervisor drops it. */
+/**
+ * The reader for a field that the member adds to a request for its own use. The supervisor drops the field.
+ */
 export function unread<Value>(): Value | undefined {
   return undefined;
 }
 
-/** Anything but `true` counts as absent. */
+/** Reads an optional flag. Any value other than `true` is treated as absent. */
 export function flag(value: unknown): true | undefined {
   return value === true ? true : undefined;
 }
 
-/** Anything but `true` counts as false. */
+/** Reads a boolean. Any value other than `true` is treated as false. */
 export function isTrue(value: unknown): boolean {
   return value === true;
 }
 
-/** One of these words. */
+/** Creates a reader that accepts only the given strings. */
 export function oneOf<const Value extends string>(values: readonly Value[]): Reader<Value> {
   return (value, name) => {
     const found = values.find((each) => each === value);
@@ -79,7 +86,7 @@ export function oneOf<const Value extends string>(values: readonly Value[]): Rea
   };
 }
 
-/** An error names the list, not the place in it. */
+/** Creates a reader for a list. An error names the list, but not the index of the invalid item. */
 export function listOf<Value>(read: Reader<Value>): Reader<readonly Value[]> {
   return (value, name) => {
     if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
@@ -87,49 +94,54 @@ export function listOf<Value>(read: Reader<Value>): Reader<readonly Value[]> {
   };
 }
 
-/** A target or a source of a restore. */
+/**
+ * Creates a reader for the target or the source of a restore, both of which have the form `{ kind, value }`.
+ */
 export function kindAndValue<const Kind extends string>(kinds: readonly Kind[]) {
   return object({ kind: oneOf(kinds), value: text });
 }
 
-/** Milliseconds, with fractions. */
+/** Reads a non-negative number of milliseconds, which may have a fraction. */
 export function duration(value: unknown, name: string): number {
   if (typeof value !== "number" || !Number.isFinite(value) || value < 0)
     throw new Error(`${name} must be a number of milliseconds`);
   return value;
 }
 
-/** A place in a timeline's WAL. */
+/** Reads a WAL position, which consists of a timeline and an LSN. */
 export const position: Reader<Position> = object({ timeline: timelineId, lsn });
 
-/** A position in the WAL, as a number. */
+/** Reads an LSN, which is sent as a number. */
 export function lsn(value: unknown, name: string): Lsn {
   return whole(value, name) as Lsn;
 }
 
-/** An object, whose fields are not checked yet. */
+/** Reads an object without checking its fields. */
 export function record(value: unknown, name: string): Fields {
   if (!isRecord(value)) throw new Error(`${name} must be an object`);
   return Object.fromEntries(Object.entries(value));
 }
 
-/** A string that may have several lines, as PEM and SQL do. */
+/** Reads a string that may have several lines, such as PEM or SQL. */
 export function lines(value: unknown, name: string): string {
   if (typeof value !== "string") throw new Error(`${name} must be a string`);
   return value;
 }
 
-/** No line breaks or zero bytes: these become lines of configuration files. */
+/**
+ * Reads a string without line breaks or zero bytes, because the value may become part of a line in a
+ * configuration file.
+ */
 export function text(value: unknown, name: string): string {
   const line = lines(value, name);
   if (/[\n\r\0]/.test(line)) throw new Error(`${name} must be one line`);
   return line;
 }
 
-/** A list of `text`. */
+/** Reads a list of single-line strings. */
 export const texts = listOf(text);
 
-/** A safe integer from 0. */
+/** Reads a non-negative safe integer. */
 export function whole(value: unknown, name: string): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new Error(`${name} must be a whole number from 0`);
@@ -137,38 +149,41 @@ export function whole(value: unknown, name: string): number {
   return value;
 }
 
-/** Its error always names the field `epoch`. */
+/** Reads an epoch number. The error always calls the field `epoch`, whatever its real name is. */
 export function epoch(value: unknown): Epoch {
   return whole(value, "epoch") as Epoch;
 }
 
-/** The number of a timeline. */
+/** Reads a timeline number. */
 export function timelineId(value: unknown, name: string): TimelineId {
   return whole(value, name) as TimelineId;
 }
 
-/** Its error always names the field `clusterId`. */
+/** Reads a cluster id. The error does not use the field's real name. */
 export function clusterId(value: unknown): ClusterId {
   const parsed = parseClusterId(text(value, "clusterId"));
   if (!parsed.ok) throw new Error(parsed.error);
   return parsed.value;
 }
 
-/** It becomes the name of a file. */
+/** Reads the name of a WAL file. The name is checked strictly, because it is used in a file path. */
 export function walFile(value: unknown, name: string): string {
   const file = text(value, name);
   if (!WAL_FILE.test(file)) throw new Error(`${name}: '${file}' is no name of a WAL file`);
   return file;
 }
 
-/** It may stand in a statement. */
+/**
+ * Reads the name of a replication slot. The name is checked strictly, because it may be inserted into an SQL
+ * statement.
+ */
 export function slot(value: unknown, name: string): string {
   const read = text(value, name);
   if (!SLOT_NAME.test(read)) throw new Error(`${name}: '${read}' is no name of a replication slot`);
   return read;
 }
 
-/** A timeline's history. */
+/** Reads a timeline history: each ancestor timeline with the LSN at which it ends. */
 export const ancestors: Reader<readonly Ancestor[]> = listOf(object({ timeline: timelineId, endLsn: lsn }));
 
 const outsideLogin = object({
@@ -180,7 +195,7 @@ const outsideLogin = object({
   slot: optional(slot),
 });
 
-/** A server to connect to. */
+/** Reads the address of an upstream server, and how to log in to that server. */
 export const upstream: Reader<Upstream> = object({
   host: text,
   port: whole,
@@ -189,7 +204,10 @@ export const upstream: Reader<Upstream> = object({
   outside: optional(outsideLogin),
 });
 
-/** Names and values become lines of a configuration file. */
+/**
+ * Reads PostgreSQL parameters. Names and values are checked, because they become lines of a configuration
+ * file.
+ */
 export function parameters(value: unknown): Parameters {
   const entries = Object.entries(record(value, "parameters")).map(([name, each]) => {
     if (parseParameterName(name) !== name) throw new Error(`parameters: '${name}' is no name of a parameter`);
@@ -198,10 +216,13 @@ export function parameters(value: unknown): Parameters {
   return Object.fromEntries(entries);
 }
 
-/** Lines of `pg_hba.conf` and `pg_ident.conf`. */
+/** Reads the lines of `pg_hba.conf` and `pg_ident.conf`, with their revision. */
 export const accessLines: Reader<AccessLines> = object({ revision: whole, hba: texts, identMaps: texts });
 
-/** The owner's certificates and the members' password. Absent parts stay absent. */
+/**
+ * Reads the certificates that the operator supplies for PostgreSQL, and the members' password. An absent part
+ * is also absent in the result.
+ */
 export const ownTls: Reader<OwnTls> = object({
   shown: optional(nullable(object({ certificatePem: lines, privateKeyPem: lines }))),
   clients: optional(
@@ -210,7 +231,10 @@ export const ownTls: Reader<OwnTls> = object({
   memberPassword: optional(text),
 });
 
-/** A time that somebody else's file names, so any number. Anything else counts as absent. */
+/**
+ * Reads a timestamp that comes from a file that guacamole did not write, so any number is accepted. Any other
+ * value is treated as absent.
+ */
 function moment(value: unknown): number | undefined {
   return typeof value === "number" ? value : undefined;
 }

@@ -1,35 +1,48 @@
 /**
- * A message to the supervisor. `cluster/machine-request.ts` declares those that decisions choose, and `supervisor/socket/messages.ts` all
- * others. The request's type, its parser, the type of its handler and of its answer follow from the declaration.
+ * Defines how a message to the supervisor is declared. `cluster/machine-request.ts` declares the messages
+ * that decisions choose, and `supervisor/socket/messages.ts` declares all others. The type of the request,
+ * its parser, the type of its handler and the type of its answer are all derived from the declaration.
  *
- * A supervisor outlives its member, so the two may be of different releases: a kind, its fields and its answer keep their form. A supervisor
- * ignores a field that it does not know, and refuses such a kind.
+ * A supervisor outlives its member, so the two may be of different releases. A message's kind, its fields and
+ * its answer must therefore keep their form. A supervisor ignores an unknown field, and refuses an unknown
+ * kind.
  */
 import type { ObjectOf, Shape } from "./fields.ts";
 
 /**
- * How a message is carried out.
+ * How the supervisor schedules the handler of a message.
  *
- * - `beside`: at once, beside all other work. The supervisor is not replaced meanwhile.
- * - `queue`: the same, but after the earlier messages of this lane. For work on the data directory; never for work that makes a member safe.
- * - `interruptible`: at once. It changes nothing, so the next supervisor need not wait for it.
- * - `front`: at once, by the thread that waits for no disk. The disk thread only adds the report.
+ * - `beside`: The handler runs immediately, concurrently with all other work. The supervisor is not replaced
+ *   while the handler runs.
+ * - `queue`: Like `beside`, but the handler waits for the earlier messages of this lane. This lane is for
+ *   work on the data directory, and never for work that makes a member safe.
+ * - `interruptible`: The handler runs immediately. It changes nothing, so a replacing supervisor need not
+ *   wait for it.
+ * - `front`: The handler runs immediately on the main thread, which never waits for a disk. The disk thread
+ *   only adds the report to the response.
  */
 export type Lane = "beside" | "queue" | "interruptible" | "front";
 
 interface Declaration<Request extends Shape, Answer, OwnLane extends Lane> {
-  /** A reader for each field. Absent: it has none. */
+  /** A reader for each field of the request. If absent, the request has no fields. */
   readonly request?: Request;
-  /** Gives the type of the fields that the response has beside the report. Absent: it has none. */
+  /**
+   * Supplies the type of the fields that the response has in addition to the supervisor's report. If absent,
+   * the response has no such fields.
+   */
   readonly answer?: (sent: unknown) => Answer;
   /**
-   * How long the member waits. The supervisor goes on after that, so the outcome is unknown then. Beside a function, write the readers of
-   * `request` as a constant: the compiler does not infer both at once.
+   * How long the member waits for the response. The supervisor continues to work after the deadline, so the
+   * outcome of a timeout is unknown. If the deadline is a function, declare the readers of `request` in a
+   * separate constant, because the compiler cannot infer both types at once.
    */
   readonly deadlineMs: number | ((request: NoInfer<ObjectOf<Request>>) => number);
-  /** Absent: `beside`. */
+  /** How the handler is scheduled. The default is `beside`. */
   readonly lane?: OwnLane;
-  /** A member process that has a successor may still send it: it changes nothing that the successor relies on. */
+  /**
+   * Set if the supervisor accepts the message even from a member process that a newer process has replaced.
+   * Such a message changes nothing that the newer process relies on.
+   */
   readonly isOpenToOldMember?: true;
 }
 
@@ -39,7 +52,7 @@ export interface Message<Request extends Shape, Answer, OwnLane extends Lane>
   readonly lane: OwnLane;
 }
 
-/** Declares a message. */
+/** Declares a message, with defaults for `request` (no fields) and `lane` (`beside`). */
 export function message<
   Request extends Shape = Record<never, never>,
   Answer = undefined,
@@ -48,7 +61,7 @@ export function message<
   return { request: {} as Request, lane: "beside" as OwnLane, ...declared };
 }
 
-/** The requests of a table of messages by kind. */
+/** The union of the request types for the given kinds, in a table that maps each kind to its message. */
 export type RequestIn<Table extends Record<string, { readonly request: Shape }>, Kind extends keyof Table> = {
   [Each in Kind]: { readonly kind: Each } & ObjectOf<Table[Each]["request"]>;
 }[Kind];

@@ -18,7 +18,10 @@ import {
   whole,
 } from "./fields.ts";
 
-/** Their values become lines of PostgreSQL's files. */
+/**
+ * Reads the PostgreSQL settings that guacamole manages. The values are checked, because they become lines of
+ * PostgreSQL's configuration files.
+ */
 export const managedSettings: Reader<ManagedSettings> = object({
   memberName: text,
   clusterId,

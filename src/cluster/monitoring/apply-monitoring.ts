@@ -1,11 +1,17 @@
-/** Warnings that begin and end, and how far notifications have got. */
+/**
+ * Applies the commands that record which warnings are open, and up to which event notifications have been
+ * delivered.
+ */
 import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { keyOf, mayBegin } from "./open-warnings.ts";
 import { deliveredUpTo } from "./receivers.ts";
 
-/** Two leaders may propose the same, so only what changes the record is an event. */
+/**
+ * Records the warnings that have begun and ended. Two leaders may propose the same change, so only what
+ * actually changes `openWarnings` causes an event.
+ */
 export function noteWarnings(
   state: ClusterState,
   command: Command,
@@ -28,10 +34,16 @@ export function noteWarnings(
   return accept({ ...state, openWarnings }, ...events);
 }
 
-/** Two for each host, and room for those that were renamed. The one that was written longest ago goes first. */
+/**
+ * The limit on recorded receivers: two for each host, with spare capacity for renamed ones. The entry that
+ * was written longest ago is removed first.
+ */
 const DELIVERIES_MAX = 64;
 
-/** A position never goes back. It is no event, which would have to be delivered in turn. */
+/**
+ * Records up to which event a receiver has been served, or removes the receiver if `eventId` is null. The
+ * position never moves back. The change causes no event, because that event would have to be delivered too.
+ */
 export function noteDelivery(
   state: ClusterState,
   _command: Command,

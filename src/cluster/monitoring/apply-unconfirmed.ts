@@ -1,11 +1,14 @@
-/** The record of facts that wait for a confirmation. */
+/** Updates the cluster state's list of facts that stay a warning until an administrator confirms them. */
 import type { Command } from "../command.ts";
 import { openDamageOf } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { withDamageConfirmed } from "../status/damage.ts";
 import type { Subject, Unconfirmed } from "./unconfirmed.ts";
 
-/** Records the subjects, each once. Below feature level 7 nothing is recorded. */
+/**
+ * Records the subjects as unconfirmed, replacing their earlier entries. Below feature level 7 nothing is
+ * recorded.
+ */
 export function withUnconfirmed(
   state: ClusterState,
   { atMs, by }: Pick<Command, "atMs" | "by">,
@@ -16,7 +19,7 @@ export function withUnconfirmed(
   return { ...state, unconfirmed: [...unconfirmed, ...subjects.map((subject) => ({ subject, atMs, by }))] };
 }
 
-/** Returns `state` itself if it has none of the subjects. */
+/** Removes the entries of these subjects. Returns the same `state` object if it has none. */
 export function withoutUnconfirmed(state: ClusterState, subjects: readonly Subject[]): ClusterState {
   const { unconfirmed = [], ...rest } = state;
   const left = unconfirmed.filter(({ subject }) => !subjects.includes(subject));
@@ -24,13 +27,13 @@ export function withoutUnconfirmed(state: ClusterState, subjects: readonly Subje
   return left.length === 0 ? rest : { ...rest, unconfirmed: left };
 }
 
-/** The state after `guacamole confirm`. */
+/** Returns the state after `guacamole confirm` for these subjects. */
 export function withConfirmed(state: ClusterState, subjects: readonly Subject[], atMs: number): ClusterState {
   const confirmed = withoutUnconfirmed(state, subjects);
   return subjects.includes("damaged-pages") ? withDamageConfirmed(confirmed, atMs) : confirmed;
 }
 
-/** Whether its warning still waits for a person. */
+/** Checks whether a subject still waits for an administrator's confirmation. */
 export function isUnconfirmed({ unconfirmed = [], members }: ClusterState, subject: Subject): boolean {
   if (subject === "damaged-pages") return members.some((member) => openDamageOf(member) !== null);
   return unconfirmed.some((each) => each.subject === subject);

@@ -1,8 +1,12 @@
+/** The calls between hosts for test notifications and support bundles. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { ReceiverTrial } from "./receivers.ts";
 import { SUPPORT_FILES, type SupportFile } from "./support-files.ts";
 
-/** Sends a test notification to each receiver that the host names. A hook may take twenty seconds. */
+/**
+ * Sends a test notification to each receiver that the host has configured. The deadline allows for a hook,
+ * which may take twenty seconds.
+ */
 export const TEST_RECEIVERS = hostCall({
   method: "test-receivers",
   deadlineMs: 23_000,
@@ -10,10 +14,11 @@ export const TEST_RECEIVERS = hostCall({
   answer: trusted<readonly ReceiverTrial[]>,
 });
 
-/** One file for a support bundle. Secrets are taken out before it leaves its host. */
+/** Fetches one file for a support bundle. Secrets are removed before the file leaves its host. */
 export const SUPPORT_FILE = hostCall({
   method: "support-file",
-  // Longer than the member waits for a disk or a program, so that it can say which one hangs.
+  // This is longer than the called member waits for a disk or a program, so that the member can report which
+  // one hangs.
   deadlineMs: 8_000,
   request: (sent) => {
     const asked = trusted<{ readonly name: unknown }>(sent);

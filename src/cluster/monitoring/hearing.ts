@@ -1,9 +1,9 @@
-/** Whose reports are of the present. */
+/** Decides whether a member's last status is recent enough to be trusted. */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
 
-/** What one member knows of the others. */
+/** What one member knows about the other members. */
 export interface Hearing {
   readonly selfId: MemberId;
   readonly state: ClusterState;
@@ -11,12 +11,22 @@ export interface Hearing {
   readonly nowMs: number;
 }
 
-/** A connection to a host that has frozen stays open for a while. */
+/**
+ * The shortest time without contact after which a member's status is not trusted. A longer heartbeat timeout
+ * takes precedence. The state of the connection is not enough, because a connection to a frozen host stays
+ * open for a while.
+ */
 const SILENT_MS = 5_000;
-/** A member whose main thread hangs still answers heartbeats. */
+/**
+ * The age after which a status is not trusted. Contact is not enough, because a member whose main thread
+ * hangs still answers heartbeats.
+ */
 const STALE_MS = 30_000;
 
-/** A member's status if it is of the present. Null: it is not, or there is none. */
+/**
+ * Returns a member's status if it is current. Returns null if there is none, if it is too old, or if contact
+ * with the member was lost.
+ */
 export function heardStatus(
   { selfId, state, observations, nowMs }: Hearing,
   id: MemberId,

@@ -1,11 +1,17 @@
 import type { SeenSlot } from "../replication/replication-slots.ts";
 import type { SeenDisk } from "../status/disk-room.ts";
 
-/** Figures that only metrics need. They change all the time, so they stay on their host and are not in the member's status. */
+/**
+ * Measurements that only the metrics need. They change all the time, so they stay on their host and are not
+ * part of the member's status.
+ */
 export interface HostMeasures {
   readonly disks: readonly SeenDisk[];
-  /** Empty while PostgreSQL does not answer. */
+  /** The server's replication slots. Empty while PostgreSQL does not answer. */
   readonly slots: readonly SeenSlot[];
-  /** 0: there is none, or the directory cannot be read. Null: this host has no directory for backups, or it has not answered yet. */
+  /**
+   * When this cluster's newest backup finished. It is 0 if there is none, or if the backups cannot be read.
+   * Null if this host has no backup destination, or the first reading has not finished.
+   */
   readonly lastBackupAtMs: number | null;
 }

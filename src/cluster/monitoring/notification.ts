@@ -1,8 +1,11 @@
 import type { ClusterEvent } from "../command.ts";
 
-/** An event as a receiver gets it. It has no `type` and no `fields`: chat services give those a meaning of their own. */
+/**
+ * An event in the form in which a receiver gets it. No field is named `type` or `fields`, because chat
+ * services give these names their own meaning.
+ */
 export interface Notification {
-  /** The same in every attempt, from every host. */
+  /** Identifies the notification. It is the same in every attempt and from every host. */
   readonly id: string;
   readonly name: string;
   readonly at: string;
@@ -12,6 +15,6 @@ export interface Notification {
   readonly hint: string | null;
   readonly link: string | null;
   readonly details: ClusterEvent["fields"];
-  /** All of it for a person. */
+  /** The whole notification as text for a person. */
   readonly text: string;
 }

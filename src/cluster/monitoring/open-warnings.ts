@@ -1,16 +1,23 @@
-/** The warnings that the cluster state records, so that each begins and ends once (`roadmap/0021-notifications.md`). */
+/**
+ * The open warnings, which the cluster state records so that each warning begins and ends only once
+ * (`roadmap/0021-notifications.md`).
+ */
 
-/** What tells one warning from another. */
+/** The fields that identify a warning. Its text is not among them. */
 export interface WarningKey {
   readonly code: string;
   readonly member: string | null;
+  /** What the warning is about, such as a disk or a slot, where its code and member do not identify it. */
   readonly about: string | null;
 }
 
 export interface BegunWarning extends WarningKey {
   readonly text: string;
   readonly hint: string;
-  /** The names of the members that must be heard to know that it has ended. Null: whichever is primary. */
+  /**
+   * The names of the members whose current status is needed to know that the warning has ended. Null stands
+   * for whichever member is the primary.
+   */
   readonly reporters: readonly string[] | null;
 }
 
@@ -18,15 +25,18 @@ export interface OpenWarning extends Omit<BegunWarning, "hint"> {
   readonly begunAtMs: number;
 }
 
-/** For each code, so that a flood of one kind hides no other. Further ones begin when there is room. */
+/**
+ * The limit on open warnings for each code, so that a flood of one kind hides no other kind. Further warnings
+ * begin when earlier ones have ended.
+ */
 export const OPEN_PER_CODE_MAX = 20;
 
-/** Equal for the same warning. */
+/** Returns a string that is equal for two occurrences of the same warning. */
 export function keyOf({ code, member, about }: WarningKey): string {
   return JSON.stringify([code, member, about]);
 }
 
-/** Whether this one can begin beside those. */
+/** Checks whether `warning` can be added to `open`: it is not open yet, and its code is below the limit. */
 export function mayBegin(open: readonly WarningKey[], warning: WarningKey): boolean {
   const alike = open.filter(({ code }) => code === warning.code);
   return alike.length < OPEN_PER_CODE_MAX && !alike.some((each) => keyOf(each) === keyOf(warning));

@@ -1,14 +1,18 @@
 /**
- * What a support bundle has of PgBouncer's log. It quotes what clients send and what servers answer, so of each line only the words
- * that are known to be PgBouncer's own are kept.
+ * Filters PgBouncer's log for a support bundle. The log quotes what clients send and what servers answer, so
+ * each line keeps only the words that are known to be PgBouncer's own.
  */
 import { MASK } from "../spec/secrets.ts";
 
-/** The time, the process and the level. Other lines continue a message. */
+/**
+ * The start of a message: the time, the process id and the level. A line without it continues the previous
+ * message.
+ */
 const HEAD = /^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] [A-Z]+ /;
-/** A client's or a server's connection: its id, its database and user, and its address. */
+/** The description of a client or server connection: its id, its database and user, and its address. */
 const CONNECTION = /^([CS]-0x[0-9a-f]+: )(.*?)(@(?:unix(?:\(\d+\))?|\[[0-9a-f:.]+\]|[\d.]+):\d+ )/;
 
+/** PgBouncer's reasons for closing a connection or reporting an error. */
 const REASONS = [
   "client (?:close request|unexpected eof|disconnect(?:ed)? (?:while|with|before) [a-z ]+$)|unclean server|idle server got dirty",
   "server (?:conn crashed\\?|idle timeout|lifetime over|shutting down|DNS lookup failed|login has been failing)",
@@ -18,6 +22,7 @@ const REASONS = [
   "no more connections allowed(?: \\(max_\\w+\\))?|unsupported startup parameter|bad packet(?: header)?|login rejected",
   "bouncer config error|pooler is shutting down|too many servers in the pool|evicted|(?:successfully )?sent cancel request",
 ].join("|");
+/** Matches the start of a message, as far as it is known to be PgBouncer's own text. */
 const OWN_WORDS = new RegExp(
   `^(?:${[
     `(?:closing because|pooler error): (?:${REASONS})?`,
@@ -31,7 +36,7 @@ const OWN_WORDS = new RegExp(
 );
 const AGE = / \(age=\d+s\)$/;
 
-/** One line for each message. */
+/** Returns the filtered log, with one line for each message. */
 export function poolerMessages(log: string): string {
   return log.split("\n").map(shownLine).join("");
 }
@@ -43,7 +48,8 @@ function shownLine(line: string): string {
   const age = AGE.exec(line)?.[0] ?? "";
   const text = line.slice(head.length + connection.length, line.length - age.length);
   const kept = OWN_WORDS.exec(text)?.[0] ?? "";
-  // Whoever mixes up two fields sends a password as a name. A server's connection is made only for a client that has logged in.
+  // A client's database and user are masked, because someone who mixes up two fields sends a password as a
+  // name. A server connection's are shown, because it is opened only for a client that has logged in.
   const who = `${id}${id.startsWith("C") ? MASK : names}${address}`;
   return `${head}${who}${kept === text ? text : `${kept.trimEnd()} ${MASK}`.trimStart()}${age}\n`;
 }

@@ -1,42 +1,58 @@
-/** Receivers of notifications: the hook `on-event` and the webhook that hosts name. */
+/**
+ * The receivers of notifications: the hook `on-event` and the webhook, which each host configures for itself.
+ */
 
-/** From this feature level on the log has warnings and deliveries. */
+/** The feature level from which the Raft log records warnings and deliveries. */
 export const NOTIFYING_LEVEL = 6;
 
 export type ReceiverKind = "webhook" | "on-event";
 
-/** What a host reports of a receiver. */
+/** What a host reports about one of its receivers. */
 export interface ReceiverStatus {
-  /** A hash of its URL or program: hosts that name the same one have the same id. */
+  /**
+   * A hash of the receiver's URL or program, so hosts that configure the same receiver report the same id.
+   */
   readonly id: string;
   readonly kind: ReceiverKind;
-  /** Why the last attempt of this host failed. Null: nothing waits here. */
+  /**
+   * Why this host's last attempt to send failed. Null if no notification is waiting for a retry on this host.
+   */
   readonly problem: string | null;
+  /** True if sending has been failing for long enough to cause a warning. */
   readonly isFailingLong: boolean;
 }
 
-/** A member's part of its status: who hears of trouble. */
+/** The part of a member's status that shows who is notified of problems. */
 export interface ListenersReport {
-  /** The receivers of notifications that this host names. Absent: none. */
+  /** The receivers of notifications that this host has configured. Absent if there are none. */
   readonly receivers?: readonly ReceiverStatus[];
-  /** Something has been fetching its metrics over the network lately. Absent: nothing has, or an older release. */
+  /**
+   * Set if the member's metrics have recently been scraped over the network. Absent if they have not, or if
+   * the member runs an older release.
+   */
   readonly isScraped?: true;
 }
 
+/** A receiver's position in the cluster's events. */
 export interface Delivery {
   readonly receiverId: string;
-  /** It needs no event up to this one. */
+  /**
+   * The id of the last event that the receiver does not need any more, because it was delivered or skipped.
+   */
   readonly eventId: number;
 }
 
-/** What came of a test notification. */
+/** The result of sending a test notification to one receiver. */
 export interface ReceiverTrial {
   readonly receiver: ReceiverKind;
   readonly isOk: boolean;
   readonly detail: string;
 }
 
-/** Null: the cluster does not know this receiver. */
+/**
+ * Returns the id of the event up to which a receiver has been served. Returns null if the cluster state has
+ * no position for this receiver.
+ */
 export function deliveredUpTo(
   { deliveries = [] }: { readonly deliveries?: readonly Delivery[] },
   id: string,

@@ -1,14 +1,17 @@
 /**
- * Takes rows out of PostgreSQL's messages, for a container's output. Any error may quote one, in any language, and `RAISE` writes any
- * text. So a message is kept only as far as it consists of known words and the names of objects.
+ * Masks the contents of table rows in PostgreSQL's log messages, for a container's output. Any error may
+ * quote a row, in any language, and `RAISE` writes arbitrary text. So an error or warning is kept only as far
+ * as it consists of known words and the names of objects.
  */
 import { MASK } from "../spec/secrets.ts";
 import { ABOUT_SERVER, GRAVE, type LogFormat, severityOf } from "./server-messages.ts";
 
-/** After these words PostgreSQL quotes a name. */
+/**
+ * The kinds of objects. After one of these words, the text that PostgreSQL quotes is a name and not a value.
+ */
 const KINDS = `column relation table constraint index schema database role type function view sequence parameter extension slot
   publication subscription policy trigger statement cursor portal`;
-/** The words of everyday errors and warnings. None of them says anything of a row. */
+/** The words of common errors and warnings. None of them reveals anything about a row. */
 const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among an and another appear are argument array at attempt be
   because been before block both but by cached call canceled cannot cast casts change check clause collation commands commit concurrent
   conflict connect connection contains copy could create current cutoff data date deadlock delete denied depend dependencies depends details
@@ -20,7 +23,10 @@ const WORDS = `${KINDS} a aborted access add aggregate already ambiguous among a
   return returned row row-level security see serialize server should size start still subquery succeed superuser syntax target than the
   there this time timeout to too transaction transactions tuple tuples types unique until update used value values version violates was
   while with would write you zero`;
-/** The places where PostgreSQL names an object without quotes, or gives a number that is not from a row. */
+/**
+ * The phrases in which PostgreSQL names an object without quotes, or gives a number that does not come from a
+ * row.
+ */
 const PHRASES = [
   String.raw`(?:denied for|owner of) (?:table|view|sequence|function|schema|database|type|index|extension) [\w$]+`,
   String.raw`(?:syntax for type|value for enum|long for type|range for type) [\w ]+(?:\([\d,]+\))?(?:: )?`,
@@ -30,37 +36,51 @@ const PHRASES = [
   String.raw`^The failed archive command was: |(?:line|at character) \d+`,
 ];
 const oneOf = (words: string) => `(?:${words.split(/\s+/).join("|")})`;
-/** This matches the beginning that is kept. It ends at a colon or a bracket, where values follow. */
+/**
+ * Matches the start of a message that is safe to keep. The match ends at the first unknown word, colon or
+ * bracket, where values may follow.
+ */
 const KNOWN = new RegExp(
   String.raw`^(?:(?:${PHRASES.join("|")}|${oneOf(KINDS)} "[\w.$-]+"|${oneOf(WORDS)}(?![\w@'-]|\.\w))[,.;]? ?)*`,
   "i",
 );
 
-/** These have what the operator has chosen to log. */
+/**
+ * Messages with these severities are not masked, because they contain what the operator has chosen to log.
+ */
 const LOG = /^(?:LOG|DEBUG\d?)$/;
-/** In `stderr`, a severity or the label of an addition ends the prefix. Korean has one label without blanks after it. */
+/**
+ * Matches the prefix of a line in the `stderr` format, up to the severity or a label such as `DETAIL`. In
+ * Korean, one label has no spaces after it.
+ */
 const LABEL = /^(.*?)(?:([^\P{L}a-z]{1,16}) ?: {2}|쿼리:)(?:[0-9A-Z]{5}: )?/su;
-/** The fields of a record up to the SQLSTATE, and then the message, detail, hint, internal query and context. */
+/**
+ * Matches the fields of a `csvlog` record up to the SQLSTATE. They are followed by the message, detail, hint,
+ * internal query, its position, and the context, whose labels are in `CSV_LABELS`.
+ */
 const CSV_HEAD = /^(?:(?:"(?:[^"]|"")*"|[^,"]*),){11}([^,"]+),[0-9A-Z]{5},/;
 const CSV_LABELS = ["", "DETAIL", "HINT", "QUERY", "", "CONTEXT"];
 const JSON_TEXT = /(?<="(message|detail|hint|internal_query|context)":")(?:[^"\\]|\\.)*/g;
 
-/** It gets the messages in their order, and each may be cut short. */
+/** Masks the messages of one log. It must get them in their order, and each of them may be truncated. */
 export class RowMask {
-  /** This is the prefix of the last message, if that was about the server itself. Its detail and hint have the same one. */
+  /**
+   * The line prefix of the last message if that message was about the server itself, and otherwise null. The
+   * message's detail and hint have the same prefix, and are not masked either.
+   */
   #serverPrefix: string | null = null;
 
   shown(text: string, format: LogFormat): string {
     if (format === "csvlog") return this.#csv(text);
     if (format === "jsonlog") return this.#json(text);
-    // PostgreSQL begins each further line of a message with a tab.
+    // PostgreSQL starts each continuation line of a message with a tab.
     return text.replace(/[^\n]+(?:\n\t[^\n]*)*/g, (message) => this.#plain(message));
   }
 
   #plain(message: string): string {
     if (message.startsWith("\t")) return MASK;
     const [head, prefix = "", label = ""] = LABEL.exec(message.split("\n", 1)[0] ?? "") ?? [];
-    // A line without a label is the output of a command.
+    // A line without a label is the output of an external command, such as `archive_command`.
     return head === undefined ? message : head + this.#part(label, message.slice(head.length), prefix);
   }
 

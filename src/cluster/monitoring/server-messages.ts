@@ -1,18 +1,22 @@
 /**
- * What a support bundle has of PostgreSQL's log. Any message may quote a statement, a row or a command, and `RAISE` writes any text. So
- * only messages that are known to be about the server itself are kept, and the others are counted.
+ * Parses PostgreSQL's log, and filters it for a support bundle. Any message may quote a statement, a row or a
+ * command, and `RAISE` writes arbitrary text. So only messages that are known to be about the server itself
+ * are kept, and the others are counted.
  */
 import { parseJson } from "../../base/nesting.ts";
 import { MASK } from "../spec/secrets.ts";
 
 export interface Message {
-  /** The time and the process. The rest of `log_line_prefix` has texts that clients choose. */
+  /**
+   * The time and the process id. The rest of `log_line_prefix` is dropped, because it has texts that clients
+   * choose.
+   */
   readonly origin: string;
   readonly severity: string;
   readonly text: string;
 }
 
-/** How such messages begin, in PostgreSQL 15 to 18. */
+/** Matches the start of the messages that are about the server itself, in PostgreSQL 15 to 18. */
 export const ABOUT_SERVER = new RegExp(
   `^(?:${[
     "starting (?:PostgreSQL|backup recovery|archive recovery|point-in-time recovery|logical decoding)",
@@ -43,17 +47,22 @@ export const ABOUT_SERVER = new RegExp(
     "The transaction has already committed locally|Consistent recovery state",
   ].join("|")})`,
 );
-/** After these words even such a message quotes a command, a value or a connection string. */
+/** After these words, even a message about the server quotes a command, a value or a connection string. */
 const QUOTING =
   /((?<!"synchronous_standby_names" )changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
-/** These end a process, and SQL cannot raise them: their words are PostgreSQL's, but for the quoted texts. */
+/**
+ * These severities terminate a process, and SQL cannot raise them. So apart from quoted texts, such a message
+ * has only PostgreSQL's own words.
+ */
 export const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
-/** They belong to the message before them. */
+/** The labels of lines that belong to the preceding message. */
 const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
 
-/** A severity in any language, and with `log_error_verbosity = verbose` the SQLSTATE. */
+/**
+ * Matches a severity in any language, and the SQLSTATE that follows it with `log_error_verbosity = verbose`.
+ */
 const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}|[\p{Lo}\p{sc=Georgian}]{1,16}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
-/** The words of PostgreSQL's translations. Only `jsonlog` has the severity in English. */
+/** The severities in PostgreSQL's translations. Only `jsonlog` always has the severity in English. */
 const SEVERITIES = Object.entries({
   LOG: /^(?:LOGG|СООБЩЕНИЕ|ЗАПИСУВАННЯ|ჟურნალი|로그|日志)$/,
   WARNING: /^(?:WARNUNG|ATTEN[TZ]IONE?|VARNING|ПРЕДУПРЕЖДЕНИЕ|ПОПЕРЕДЖЕННЯ|გაფრთხილება|경고|警告)$/,
@@ -62,24 +71,33 @@ const SEVERITIES = Object.entries({
   PANIC: /^(?:PANI(?:CO|K)|ПАН[ИІ]КА|პანიკა|손상|比致命错误.*)$/,
 });
 const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: (?:[A-Z]{2,5}\b|[+-]\d+))?/;
-/** In such a log, a line that begins with a severity is the output of a command. */
+/**
+ * Matches a log whose lines have a prefix. In such a log, a line that starts with a severity is the output of
+ * an external command.
+ */
 const PREFIXED = /^[^\t\n].* \p{Lu}{3,14} ?: {2}/mu;
 const CSV_RECORD = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
 
-/** `log_destination` */
+/** The format of PostgreSQL's log, as named in `log_destination`. */
 export type LogFormat = "stderr" | "csvlog" | "jsonlog";
 
-/** In English. The label of an addition stays as it is. */
+/** Translates a severity into English. Any other label, such as `DETAIL`, is returned unchanged. */
 export function severityOf(label: string): string {
   return SEVERITIES.find(([, translated]) => translated.test(label))?.[0] ?? label;
 }
 
-/** Each message and each addition, with an English severity. They may quote anything. */
+/**
+ * Returns each message of a log, with an English severity. A detail, hint or context is a separate entry. The
+ * texts are not masked, and may quote anything.
+ */
 export function messagesIn(log: string, format: LogFormat): readonly Message[] {
   return READERS[format](log).map((each) => ({ ...each, severity: severityOf(each.severity) }));
 }
 
-/** The messages about the server itself, one in each line. The log may begin in the middle of a message. */
+/**
+ * Returns the messages about the server itself, one on each line, and counts of the others. The log may start
+ * in the middle of a message.
+ */
 export function serverMessages(log: string, format: LogFormat): string {
   const lines: string[] = [];
   const left = new Map<string, number>();
@@ -110,22 +128,28 @@ export function serverMessages(log: string, format: LogFormat): string {
   return lines.join("");
 }
 
-/** For a text of guacamole's that ends with lines of PostgreSQL's log, or with the output of one of its programs. */
+/**
+ * Filters the PostgreSQL messages in a text of guacamole's that ends with lines of PostgreSQL's log, or with
+ * the output of one of PostgreSQL's programs.
+ */
 export function withServerMessages(text: string): string {
   const at = text.search(SEVERITY);
   if (at === -1) return text;
-  // The first line's prefix stays with the text before it.
+  // The first message's prefix stays with the preceding text. A space stands in for it, so that the line is
+  // not taken for the output of a command.
   const prefix = at === 0 || text[at - 1] === "\n" ? "" : " ";
   return text.slice(0, at) + serverMessages(prefix + text.slice(at), "stderr").trimEnd();
 }
 
+/** Returns the part of a message that is safe to show, or null if the whole message is left out. */
 function keptOf({ severity, text }: Message): string | null {
   const [line = ""] = text.split("\n", 1);
   if (severity === "CONTEXT") return /^WAL redo at [0-9A-F/]+ for [\w/+]+/.exec(line)?.[0] ?? null;
   if (severity === "STATEMENT" || severity === "QUERY") return null;
   if (ABOUT_SERVER.test(line)) return line.replace(QUOTING, `$1${MASK}`);
   if (!GRAVE.has(severity)) return null;
-  // The reason often follows the name of a file. After a colon it may be anybody's text, but for the system's words for an error.
+  // The quoted text is masked, but the reason that often follows a file name is kept. After a colon the text
+  // may be anybody's, so it is kept only if it looks like an error message of the operating system.
   const [, before, after] = /^([^"'«»„“]*)"[^"]*"((?: [a-z ]+)?(?:: [A-Z][a-z/ -]+)?)$/.exec(text) ?? [];
   return before === undefined ? line.replace(/["'«»„“].*/, MASK) : `${before}${MASK}${after}`;
 }
@@ -136,7 +160,8 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
   stderr: (log) => {
     const hasPrefix = PREFIXED.test(log);
     return log.split("\n").flatMap((line) => {
-      // PostgreSQL begins each further line of a message with a tab. Lines without a severity are the output of commands.
+      // PostgreSQL starts each continuation line of a message with a tab. Lines without a severity are the
+      // output of external commands.
       const found = line.startsWith("\t") ? null : SEVERITY.exec(line);
       if (found === null || (found.index === 0 && hasPrefix)) return [];
       const prefix = line.slice(0, found.index);
@@ -157,7 +182,7 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
         const record = parseJson(line) as Record<string, unknown>;
         return messagesOf(JSON_FIELDS.map((name) => record[name]));
       } catch {
-        // The first line may lack its beginning, and the last its end.
+        // The first line may lack its beginning, and the last line its end, so they may not be valid JSON.
         return [];
       }
     }),
@@ -171,7 +196,9 @@ function messagesOf([time, pid, severity, ...texts]: readonly unknown[]): readon
   );
 }
 
-/** Absent: `log_line_prefix` has no `%p`. */
+/**
+ * Returns the id of the process that logged a message. Returns undefined if `log_line_prefix` has no `%p`.
+ */
 export const pidOf = ({ origin }: Message): string | undefined => /\[(\d+)\]/.exec(origin)?.[1];
 
 function originOf(prefix: string, pid: string | undefined): string {

@@ -1,12 +1,20 @@
-/** The spec for a support bundle. A text is shown only where it is known to be harmless, so a new field is hidden until it is named here. */
+/**
+ * Masks the spec for a support bundle. A string is shown only in a field that is known to be harmless, so a
+ * new field is hidden until it is listed in this file.
+ */
 import { MASK } from "../spec/secrets.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
-/** The harmless parts of a value, by field. `*` stands for any name. A list has the shape of its items. */
+/**
+ * The harmless parts of an object, by field name. `*` stands for any name. A list has the shape of its items.
+ */
 interface Fields {
   readonly [field: string]: Shape;
 }
-/** `text`: a name, a time, or one of a few words. `parameters`: values by parameter. */
+/**
+ * How a field is shown. `text` is a harmless string, such as a name, a time or one of a few words.
+ * `parameters` is a map from parameter names to values, which `shownParameter` judges one by one.
+ */
 type Shape = "text" | "parameters" | Fields;
 
 const texts = (...fields: readonly string[]): Fields =>
@@ -84,7 +92,7 @@ const SPEC: Fields = {
   },
 };
 
-/** A number with its unit, or a switch. */
+/** Matches a number with an optional unit, or a boolean. */
 export const PLAIN_VALUE = /^(?:-?\d{1,10}(?:\.\d+)? ?[a-z]{0,3}|on|off|true|false)$/i;
 
 /** PostgreSQL's parameters whose values are words, names or paths. */
@@ -104,13 +112,19 @@ const HARMLESS_PARAMETER = new RegExp(
   "i",
 );
 
-/** A parameter's value, or the mask. In a setting of an extension or an application even a number may be a secret. */
+/**
+ * Returns a parameter's value if it is harmless, and otherwise the mask. In a parameter of an extension or an
+ * application, even a number may be a secret.
+ */
 export function shownParameter(name: string, value: string): string {
   const isPlain = !name.includes(".") && PLAIN_VALUE.test(value);
   return value === "" || isPlain || HARMLESS_PARAMETER.test(name) ? value : MASK;
 }
 
-/** With all its names, numbers and switches. */
+/**
+ * Returns the spec with its strings masked unless they are known to be harmless. All keys, numbers and
+ * booleans are kept.
+ */
 export function shownSpec(spec: ClusterSpec): unknown {
   return shown(spec, SPEC);
 }

@@ -1,4 +1,4 @@
-/** The files that a support bundle has of each member, in the order in which they are asked for. */
+/** The files that a support bundle has for each member, in the order in which they are requested. */
 export const SUPPORT_FILES = [
   "host.json",
   "guacamole.toml",
@@ -27,22 +27,25 @@ export const SUPPORT_FILES = [
 
 export type SupportFileName = (typeof SUPPORT_FILES)[number];
 
-/** A file travels in one message between members, on the connection that also carries heartbeats. */
+/**
+ * The size limit of one file. A file is sent in one message between members, on the connection that also
+ * carries the heartbeats.
+ */
 export const FILE_BYTES_MAX = 1024 * 1024;
 
 export interface SupportFile {
   readonly name: string;
-  /** `missing`: it could not be had. `none`: this host has no such thing. */
+  /** `missing` means that reading the file failed, and `none` that this host has no such file. */
   readonly state: "included" | "missing" | "none";
   readonly text: string;
-  /** Why it is not included, or what it lacks. */
+  /** Why the file is not included, or which part of it is left out. */
   readonly note: string | null;
 }
 
-/** What a bundle has of one member. */
+/** The files of one member in a support bundle. */
 export interface MemberFiles {
   readonly member: string;
   readonly files: readonly SupportFile[];
-  /** Why the member gave no files, or no further ones. Null: it answered for each. */
+  /** Why the member sent no files, or stopped sending them. Null if it answered the request for each file. */
   readonly problem: string | null;
 }

@@ -1,9 +1,15 @@
-/** Facts that stay a warning until an `admin` confirms them. They are in the cluster state, so they outlast restarts and failovers. */
+/**
+ * Facts that stay a warning until a user with the scope `admin` confirms them. They are in the cluster state,
+ * so they survive restarts and failovers.
+ */
 import type { FailedDeallocate } from "../pooler/failed-deallocate.ts";
 import type { LeftSlot } from "../replication/subscriptions.ts";
 import type { Unlinked } from "../site/link.ts";
 
-/** Their ends are recorded by `backup/protections.ts`. */
+/**
+ * The settings that protect the data, and that raise a warning when they are turned off.
+ * `backup/protections.ts` records that.
+ */
 export const PROTECTIONS = [
   "archive",
   "restore-command",
@@ -14,7 +20,10 @@ export const PROTECTIONS = [
 ] as const;
 export type Protection = (typeof PROTECTIONS)[number];
 
-/** The names that `guacamole confirm` takes. A cluster from a backup begins with the last two (`members/recover-group.ts`). */
+/**
+ * The names that `guacamole confirm` accepts. A cluster that was recovered from a backup starts with the last
+ * two unconfirmed (`members/recover-group.ts`).
+ */
 export const SUBJECTS = [
   ...PROTECTIONS,
   "lost-commits",
@@ -27,15 +36,18 @@ export const SUBJECTS = [
 export type Subject = (typeof SUBJECTS)[number];
 
 export interface Unconfirmed {
-  /** Damaged pages are recorded with their member (`status/damage.ts`). */
+  /** Damaged pages are not in this list, because they are recorded with their member (`status/damage.ts`). */
   readonly subject: Exclude<Subject, "damaged-pages">;
-  /** Of the command that has caused it. */
+  /** The time of the command that caused the entry. `by` is that command's author. */
   readonly atMs: number;
   readonly by: string;
-  /** Only of `lost-commits`, which is there once for each role. */
+  /** Present only for `lost-commits`, which has one entry for each role. */
   readonly deallocate?: FailedDeallocate;
-  /** Only of `left-slots`, which is there once for each slot. */
+  /** Present only for `left-slots`, which has one entry for each slot. */
   readonly leftSlot?: LeftSlot;
-  /** Only of `unlinked-site`, which is there once for each link, and is a warning only while that site accepts writes. */
+  /**
+   * Present only for `unlinked-site`, which has one entry for each link. The entry is a warning only while
+   * the unlinked site accepts writes.
+   */
   readonly unlinked?: Unlinked;
 }

@@ -1,6 +1,9 @@
 /**
- * When the primary was seen at which position. It gives a standby's lag in seconds by one host's clock: also for a standby that follows
- * another or is cut off, and without calling a quiet cluster late, as the time of the last replayed commit would.
+ * Records when the primary was seen at which LSN, so that a standby's lag can be given in seconds, measured
+ * on one host's clock.
+ *
+ * This also works for a standby that is cascaded or disconnected. Unlike the time of the last replayed
+ * commit, it shows no lag on an idle cluster.
  */
 import type { Lsn } from "../../base/lsn.ts";
 
@@ -11,15 +14,16 @@ interface Seen {
 
 const STEP_MS = 1_000;
 const SEEN_MAX = 2_048;
-/** Older positions are kept further apart: an age is too small by this share at most. */
+/** Older samples are kept further apart. A computed age is therefore too small by at most this fraction. */
 const ERROR_SHARE = 1 / 50;
 
 export class WalTimes {
-  /** Both fields rise. */
+  /** The samples, in ascending order of both time and LSN. */
   #seen: Seen[] = [];
 
   note(lsn: Lsn, nowMs: number): void {
-    // After a restore or a failover with a loss, later positions are written anew.
+    // After a restore or a failover with data loss, the LSNs beyond this one are written again, so their
+    // samples are discarded.
     while ((this.#seen.at(-1)?.lsn ?? 0) > lsn) this.#seen.pop();
     const last = this.#seen.at(-1);
     if (last?.lsn === lsn) return;
@@ -28,6 +32,7 @@ export class WalTimes {
     if (this.#seen.length > SEEN_MAX) this.#thin(nowMs);
   }
 
+  /** Returns how long ago the primary was first seen beyond `lsn`, or 0 if it was not. */
   ageBeyondMs(lsn: Lsn, nowMs: number): number {
     return nowMs - (this.#seen.find((each) => each.lsn > lsn)?.atMs ?? nowMs);
   }

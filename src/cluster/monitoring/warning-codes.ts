@@ -1,16 +1,22 @@
 /**
- * Everything that a person may be told, by its code. The API's schema, metrics, alert rules, notifications and the page of remedies are
- * made from this table, so a new code is one entry.
+ * The table of all warnings and alerts, by code. The API's schema, the metrics, the alert rules,
+ * notifications and the page of remedies are generated from it, so a new code needs only one entry.
  */
 
-/** `critical`: data or service is at risk now, so somebody should be woken. `warning`: it can wait for the morning. `info`: it may be meant. */
+/**
+ * `critical` means that data or service is at risk now, so somebody should be woken. A `warning` can wait
+ * until the morning. An `info` reports a state that may be intended.
+ */
 export const SEVERITIES = ["critical", "warning", "info"] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
 export interface Trouble {
   readonly severity: Severity;
   readonly meaning: string;
-  /** In general; the hint in `status` has the names. Commands stand between backquotes. */
+  /**
+   * The general remedy. The hint in `guacamole status` adds the specific names. Commands are written between
+   * backquotes.
+   */
   readonly remedy: string;
 }
 
@@ -23,7 +29,7 @@ const info = entry("info");
 
 const LOG = "PostgreSQL's log (`$PGDATA.guacamole/postgresql.log`)";
 
-/** The warnings of `status`, the API and the console. Each is an alert and a notification too. */
+/** The warnings of `guacamole status`, the API and the console. Each is also an alert and a notification. */
 export const WARNINGS = {
   "not-writable": critical(
     "The cluster accepts no writes, or its commits are blocked.",
@@ -423,7 +429,10 @@ export const WARNINGS = {
   ),
 } as const satisfies Readonly<Record<string, Trouble>>;
 
-/** Only Prometheus sees these: they need its history, its limits, or a view from outside. */
+/**
+ * The alerts that only Prometheus can raise, because they need its history, its thresholds, or a view from
+ * outside the cluster.
+ */
 const ALERTS = {
   "no-member-answers": critical(
     "Prometheus reaches no member of the cluster, so no other alert can fire. PostgreSQL may still work.",
@@ -458,10 +467,10 @@ export type WarningCode = keyof typeof WARNINGS;
 
 export const WARNING_CODES = Object.keys(WARNINGS) as readonly WarningCode[];
 
-/** Each member serves the remedies of its own release here, without a token. */
+/** The path at which each member serves the remedies of its own release. It needs no token. */
 export const REMEDIES_PATH = "/remedies";
 
-/** @param apiAddress host:port of a member's API. */
+/** Returns the URL of the remedy for a code. @param apiAddress the host:port of a member's API. */
 export function remedyLink(apiAddress: string, code: string): string {
   return `https://${apiAddress}${REMEDIES_PATH}#${code}`;
 }

@@ -1,14 +1,20 @@
-/** Takes secrets out of guacamole's own documents and logs, for a support bundle. It is stricter than the API, because a bundle is passed on. */
+/**
+ * Removes secrets from guacamole's own documents and logs, for a support bundle. It is stricter than the API,
+ * because a bundle is passed on to other people.
+ */
 import { parseJson } from "../../base/nesting.ts";
 import { hiddenIn, MASK, masked, maskedText, STATE_PLACE } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
 import { PLAIN_VALUE } from "./shown-spec.ts";
 
-/** A variable or an option of a command that is named like a key, and its value. */
+/** Matches a variable or a command-line option whose name suggests a secret, and its value. */
 const ASSIGNED =
   /((?:(?:KEY|SECRET|TOKEN|PASS(?:PHRASE)?)(?:_ID)?|(?<=\w-|--)(?:key|secret|token|pass(?:phrase)?)(?:-id)?)=["'\\]*)([^\s"'\\]+)/g;
-/** Secrets that have a form of their own. The first group stays. */
+/**
+ * Match the secrets that can be recognized by their form. The first group of each pattern is kept, and the
+ * rest is masked.
+ */
 const FORMS: readonly RegExp[] = [
   /(-----BEGIN [A-Z ]*PRIVATE KEY-----)[^-]*/g,
   /(SCRAM-SHA-256\$)[\w+/=:$]+/g,
@@ -17,27 +23,37 @@ const FORMS: readonly RegExp[] = [
   /\b(eyJ)[\w-]+\.[\w-]+\.[\w-]*/g,
   /\b((?:ldap|radius)[a-z]+=)(?:"[^"]*"|\S+)/g,
   /\b(PASSWORD\s+)E?'(?:[^']|'')*'?/gi,
-  // In quotes it may have several words. In a line of a log the quotes are escaped.
+  // A quoted password may have several words. In a log line the quotes are escaped.
   /(passw(?:or)?d\s*=\s*)(?:"(?:[^"\\\n]|\\.)*"?|\\".*|'(?:[^'\\\n]|\\.|'')*'?)/gi,
   ASSIGNED,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
-  // A hook's output, and all that an error of a row filter or a subscription quotes.
+  // These patterns mask a hook's output, and everything that an error of a row filter or a subscription
+  // quotes.
   /(the row filter of .*?: ).*/gs,
   /(refuses the switchover: ).*/gs,
   /(PostgreSQL's last error: [^"'«»„“]*)["'«»„“].*/gs,
   /(invalid \w+ value )".*/g,
-  // Rows, in the errors of subscriptions.
+  // This pattern masks the rows that the errors of subscriptions quote.
   /((?:Key \(.{0,400}?\)=|[Ff]ailing row contains |(?:local|remote) (?:tuple|row) )(?=\()|invalid input (?:syntax|value) for [^:,]{0,200}: (?!\*)).*/gs,
 ];
-/** The part that is kept of a failure of a hook or the webhook. */
+/** Matches the only part of a hook's or webhook's failure message that is kept. */
 const HOW_IT_FAILED =
   /\b(?:HTTP|ended with|exit code) \d{1,3}\b|the request failed \(\w+\)|no answer within \d+ s/;
-/** In a path, the parameters of extensions and applications are quoted. There even a number may be a secret. */
+/**
+ * Matches the path of a changed setting in which even a number may be a secret. The parameters of extensions
+ * and applications are recognized by the quotes around them.
+ */
 const SECRET_PATH = /"|options|passw/;
-/** Such a secret also occurs as an ordinary word, and masks in those places would give it away. */
+/**
+ * Matches a secret that may also occur as an ordinary word. Such a secret is not searched for, because masks
+ * in the place of that word would reveal it.
+ */
 const LIKE_A_WORD = /^(?:.{0,7}|[a-z]{8,11})$/;
 
-/** The secrets of the cluster state, to look for them in all other texts. Hashes and verifiers are left to `FORMS`: there may be thousands. */
+/**
+ * Returns the secrets in the cluster state, so that they can be removed from all other texts. Hashes and
+ * SCRAM verifiers are left to `FORMS`, because there may be thousands.
+ */
 export function secretsOf(state: ClusterState): readonly string[] {
   const differing = (whole: unknown, shown: unknown): readonly string[] => {
     if (typeof whole === "string") return shown === MASK ? [whole] : [];
@@ -51,28 +67,36 @@ export function secretsOf(state: ClusterState): readonly string[] {
   );
 }
 
-/** The keys that an environment or a command assigns, to look for them in other texts. */
+/**
+ * Returns the secret values that an environment or a command line assigns, so that they can be removed from
+ * other texts.
+ */
 export function assignedSecrets(text: string): readonly string[] {
   const values = [...text.matchAll(ASSIGNED), ...text.matchAll(/(PASSWORD=["']*)([^\s"']+)/g)];
   return values.map(([, , value = ""]) => value.replace(/;$/, ""));
 }
 
-/** The text without the known secrets, and without what has the form of one. */
+/** Masks the known secrets in a text, and everything that has the form of a secret. */
 export function textWithoutSecrets(text: string, known: readonly string[]): string {
   const withoutKnown = known
     .filter((secret) => !LIKE_A_WORD.test(secret) && text.includes(secret))
-    // One may be a part of another.
+    // The longest secret is masked first, because one secret may be part of another.
     .sort((a, b) => b.length - a.length)
     .reduce((rest, secret) => rest.replaceAll(secret, MASK), text);
   return maskedText(FORMS.reduce((rest, form) => rest.replace(form, `$1${MASK}`), withoutKnown));
 }
 
-/** A JSON value without secrets, what hooks and receivers have said, and the texts that settings were changed from and to. */
+/**
+ * Masks the secrets in a JSON value, the output of hooks and receivers, and the old and new texts of changed
+ * settings.
+ * @param isOfHook whether the value is part of an object about a hook or a receiver.
+ */
 export function documentWithoutSecrets(value: unknown, known: readonly string[], isOfHook = false): unknown {
   if (typeof value === "string") return textWithoutSecrets(withServerMessages(value), known);
   if (Array.isArray(value)) return value.map((each) => documentWithoutSecrets(each, known, isOfHook));
   if (!isObject(value)) return value;
-  // A line of the log, a warning, or an event, which may be that of a warning.
+  // The object may be a log line, a warning or an event, including the event of a warning. Each has its kind
+  // in a different field.
   const { event, code, name, fields } = value;
   const kind = [event, code, ...(isObject(fields) ? [name, fields["code"]] : [])].join(" ");
   const isHook = isOfHook || "hook" in value || "receiver" in value || /\b(?:hook\b|notif)/.test(kind);
@@ -91,13 +115,17 @@ export function documentWithoutSecrets(value: unknown, known: readonly string[],
   return mapValues(value, shown);
 }
 
-/** The same for the log of a member or a supervisor, in either format. */
+/**
+ * Masks the log of a member or a supervisor as `documentWithoutSecrets` does. The log may be in the JSON or
+ * the text format.
+ */
 export function logWithoutSecrets(log: string, known: readonly string[]): string {
   const shown = (line: string): string => {
     try {
       return JSON.stringify(documentWithoutSecrets(parseJson(line), known));
     } catch {
-      // The format `text`, or the runtime's last words. Where a field ends is not certain there.
+      // The line is in the format `text`, or is the runtime's crash output. The end of a field is not certain
+      // there, so the rest of the line is masked after a sensitive field.
       const cut = line
         .replace(/( (?:hook|notify|audit)\.\S+ .*?\b(?:detail|problem|changes|values)=).*/, `$1${MASK}`)
         .replaceAll("\\n", "\n");

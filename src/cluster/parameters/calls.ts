@@ -1,9 +1,10 @@
+/** The calls with which one member asks another about its hardware and its PostgreSQL parameters. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { MachineFacts } from "./machine-facts.ts";
 import type { Parameters } from "./parameters.ts";
 import type { ServerSettings, TriedParameters } from "./server-settings.ts";
 
-/** The hardware of a member's host. */
+/** Asks a member for the hardware of its host. */
 export const DESCRIBE_MACHINE = hostCall({
   method: "describe-machine",
   deadlineMs: 5_000,
@@ -11,10 +12,14 @@ export const DESCRIBE_MACHINE = hostCall({
   answer: trusted<MachineFacts>,
 });
 
-/** What a member's server reports about these parameters; null: about all. */
+/**
+ * Asks what a member's PostgreSQL reports about the parameters in `names`, or about all parameters if `names`
+ * is null.
+ */
 export const READ_SETTINGS = hostCall({
   method: "read-settings",
-  // It takes a new login, which outlasts a pause that causes no failover. The API's client waits longer.
+  // The call needs a new login to PostgreSQL, so the deadline outlasts a stall that is too short to cause a
+  // failover. The API's client waits longer.
   deadlineMs: 8_000,
   request: (sent): { readonly names: readonly string[] | null } => {
     const { names } = trusted<{ readonly names: unknown }>(sent);
@@ -23,10 +28,14 @@ export const READ_SETTINGS = hostCall({
   answer: trusted<ServerSettings>,
 });
 
-/** Whether a member's PostgreSQL would start with these parameters, and what its libraries then say of `names`. */
+/**
+ * Asks whether a member's PostgreSQL would start with these parameters, and what its libraries then report
+ * about the parameters in `names`.
+ */
 export const TRY_PARAMETERS = hostCall({
   method: "try-parameters",
-  // Longer than a trial may take, with an initdb on an empty host; shorter than the API's client waits.
+  // The deadline is longer than the test may take, including an `initdb` on a host without data. It is
+  // shorter than the time that the API's client waits.
   deadlineMs: 25_000,
   request: trusted<{
     readonly parameters: Parameters;

@@ -1,4 +1,7 @@
-/** Checks of parameters: by their names, and with the answers of the servers that they are for. Pure. */
+/**
+ * Pure checks of a change to PostgreSQL's parameters. Some need only the change itself, and the others use
+ * what the affected servers report about their parameters.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { own } from "../../base/records.ts";
 import {
@@ -30,19 +33,21 @@ export interface ParameterIssue {
   readonly message: string;
 }
 
-/** The answer of a server. */
+/** What one member's PostgreSQL has reported about its parameters. */
 export interface ServerAnswer {
   readonly memberId: MemberId;
   readonly memberName: string;
   readonly isPrimary: boolean;
   readonly answer: ServerSettings;
-  /** With the libraries that it has after the change. Absent: unknown. */
+  /**
+   * What PostgreSQL reports with the libraries that it will load after the change. Absent if that is unknown.
+   */
   readonly libraries?: LibraryAnswer | undefined;
 }
 
 export const PRELOADED = "shared_preload_libraries";
 
-/** One changed value, with its layer and member. */
+/** One value that a change sets, with its layer, and with its member if the layer is `member`. */
 interface ParameterChange {
   readonly name: string;
   readonly value: string;
@@ -50,7 +55,7 @@ interface ParameterChange {
   readonly memberId: MemberId | null;
 }
 
-/** Errors that need no answer of a server. */
+/** Returns the errors that can be found without asking a server. */
 export function checkNames(change: ParameterLayersChange): readonly ParameterIssue[] {
   return changesOf(change).flatMap(({ name, value, layer }): readonly ParameterIssue[] => {
     const owner = ownerOf(name);
@@ -74,16 +79,20 @@ export function checkNames(change: ParameterLayersChange): readonly ParameterIss
   });
 }
 
-/** Whether a library or an application defines it. PostgreSQL's own names have no dot. */
+/**
+ * Checks whether a library or an application defines the parameter. The names of PostgreSQL's own parameters
+ * have no dot.
+ */
 export function isCustom(name: string): boolean {
   return name.includes(".");
 }
 
 /**
- * Errors that the servers' answers show.
+ * Returns the errors that the servers' answers reveal.
  *
- * @param isOwn whether a name without a library is declared as a custom setting, which accepts every value.
- * @param isMeant which names are checked.
+ * @param isOwn returns whether a name that no library defines is declared as a custom setting, which accepts
+ * every value.
+ * @param isMeant returns whether a name is to be checked.
  */
 export function checkAgainstServers(
   change: ParameterLayersChange,
@@ -131,10 +140,15 @@ function checkChange(
   return null;
 }
 
+/**
+ * Returns the definition of a parameter, from the libraries' answer or else from the running server. Returns
+ * null if neither knows the name.
+ */
 function kindOf(name: string, { answer, libraries }: ServerAnswer): SettingKind | null {
   return libraries?.settings.find((each) => each.name.toLowerCase() === name) ?? settingNamed(answer, name);
 }
 
+/** Checks a parameter that neither the server nor its libraries define. */
 function checkUndefined(
   name: string,
   after: ParameterLayers,
@@ -156,7 +170,10 @@ function checkUndefined(
   );
 }
 
-/** The names that the running server cannot judge. Asking its libraries costs an `initdb`, which no other change is to wait for. */
+/**
+ * Returns the names that the running server cannot check, so that the libraries must be asked. Asking them
+ * costs an `initdb`, for which no other change should have to wait.
+ */
 export function namesForLibraries(
   change: ParameterLayersChange,
   after: ParameterLayers,
@@ -165,12 +182,13 @@ export function namesForLibraries(
 ): readonly string[] {
   const isOpen = (name: string) => {
     const setting = settingNamed(server.answer, name);
-    // Only its library knows which texts a parameter takes.
+    // Only the library that defines a string parameter knows which values it accepts.
     return setting === null ? !isOwn(name) || awaitsLibrary(after, server) : setting.type === "string";
   };
   return changesOf(change).flatMap(({ name }) => (isCustom(name) && isOpen(name) ? [name] : []));
 }
 
+/** Checks whether the changed spec preloads a library that the server has not loaded yet. */
 function awaitsLibrary(after: ParameterLayers, { memberId, answer }: ServerAnswer): boolean {
   const wanted = desiredParameters(after, memberId, "standby").get(PRELOADED)?.value ?? "";
   const loaded = namesInSetting(PRELOADED, settingNamed(answer, PRELOADED)?.setting ?? "") ?? [];
@@ -178,10 +196,12 @@ function awaitsLibrary(after: ParameterLayers, { memberId, answer }: ServerAnswe
 }
 
 /**
- * What an accepted change does not do at once, one sentence each.
+ * Returns one sentence for each part of an accepted change that does not take effect at once.
  *
- * @param keepsAltered values of ALTER SYSTEM stay, so no restart brings in another.
- * @param isBeforeStart no server has run yet, so nothing waits for a restart or a new connection.
+ * @param keepsAltered true if values from `ALTER SYSTEM` are retained, so that a restart does not replace
+ * them with the spec's.
+ * @param isBeforeStart true if no server has run yet, so that nothing waits for a restart or a new
+ * connection.
  */
 export function noticesOf(
   change: ParameterLayersChange,
@@ -250,7 +270,7 @@ export function noticesOf(
   ];
 }
 
-/** Of a parameter that no running server knows. */
+/** Returns a clause on when a parameter takes effect that no running server knows. */
 function whenLoaded(name: string, servers: readonly ServerAnswer[]): string {
   const server = servers.find((each) => kindOf(name, each) !== null);
   if (server === undefined) return "could not be checked, because no loaded library defines it";
@@ -267,25 +287,32 @@ function makesReadOnly(change: ParameterLayersChange): boolean {
   );
 }
 
-/** This needs no server. PostgreSQL accepts every prefix of these words. */
+/**
+ * Checks whether a boolean parameter's value means on, without asking a server. PostgreSQL accepts every
+ * prefix of `true` and `yes`.
+ */
 export function isOn(value: string): boolean {
   return /^(?:on|t|y|1)/i.test(value);
 }
 
-/** Whether the desired value is in effect. Null: unknown. */
+/** Checks whether the desired value is in effect on a server. Returns null if that cannot be known. */
 export function isInEffect(desired: DesiredParameter, setting: ServerSetting): boolean | null {
-  // A session's own value says nothing about the files.
+  // A value that was set for this session, its role or its database reveals nothing about the configuration
+  // files.
   if (["database", "user", "database user", "client"].includes(setting.source)) return null;
-  // PostgreSQL shows this while it archives nothing, whatever the files say.
+  // PostgreSQL shows "(disabled)" while archiving is off, whatever the configuration files contain.
   if (setting.name === "archive_command" && setting.setting === "(disabled)") return null;
   if (setting.name === USED_BY_GUACAMOLE) return null;
-  // PostgreSQL shows the size that it has computed for these values.
+  // For -1 or 0, PostgreSQL computes a size itself, and shows that size instead of the value.
   if (setting.source === "override" && /^(?:-1|0)$/.test(desired.value.trim())) return true;
   const normalized = normalizeValue(desired.value, setting);
   return normalized.ok ? isSameValue(normalized.value, setting) : null;
 }
 
-/** Names can differ in case (`DateStyle`). */
+/**
+ * Finds a server's setting by its name in lower case. PostgreSQL reports some names in mixed case, such as
+ * `DateStyle`.
+ */
 export function settingNamed({ settings }: ServerSettings, name: string): ServerSetting | null {
   return settings.find((setting) => setting.name.toLowerCase() === name) ?? null;
 }

@@ -1,16 +1,22 @@
-/** Archiving must not end by a caller who is no `admin`, nor by being left out of a file that a tool applies again and again. */
+/**
+ * Protects WAL archiving from being turned off by accident. A caller without the scope `admin` must not turn
+ * it off. Nor must a spec file that omits the archive's parameters, and that a tool applies again and again.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { type PostgresSpec, postgresWithoutDefaults } from "../spec/spec.ts";
 import { ARCHIVE_PARAMETERS, isGuarded } from "./parameter-rules.ts";
 import { type ParameterLayers, type Parameters, parametersOf } from "./parameters.ts";
 
-/** PostgreSQL takes only one of them. */
+/** The two parameters that name an archiver. PostgreSQL accepts only one of them at a time. */
 const ARCHIVERS = ["archive_command", "archive_library"];
 
 type Layers = Readonly<Record<string, Parameters>>;
 
-/** The wanted section, with the present parameters of archiving that it does not set in the same layer. */
+/**
+ * Returns the `wanted` section, completed with each current parameter of archiving that it does not set in
+ * the same layer. A layer that names an archiver gets neither of the current ones.
+ */
 export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
   const { members: presentMembers = {}, ...presentShared } = present.parameters ?? {};
   const { members: wantedMembers = {}, ...wantedShared } = wanted.parameters ?? {};
@@ -32,7 +38,10 @@ export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec
   );
 }
 
-/** Whether only `admin` may change a parameter of a cluster that has these layers, or set it to this value. */
+/**
+ * Checks whether only `admin` may change this parameter, or set it to this value, in a cluster that has these
+ * layers.
+ */
 export function needsAdmin(layers: ParameterLayers, name: string, value: string | null = null): boolean {
   return isGuarded(name, value) || isOfArchive(layers, name);
 }
@@ -42,13 +51,19 @@ function isOfArchive({ members = {}, ...shared }: ParameterLayers, name: string)
   return ARCHIVE_PARAMETERS.includes(name) || prefixes.some((prefix) => name.startsWith(prefix));
 }
 
-/** A library's own settings begin with its name, as in `basic_archive.archive_directory`. */
+/**
+ * Returns the prefix of the archive library's own settings, which start with the library's name, as in
+ * `basic_archive.archive_directory`.
+ */
 function prefixOfLibrary({ archive_library: path = "" }: Parameters): readonly string[] {
   const name = path.replace(/^.*\/|\.so$/g, "").toLowerCase();
   return name === "" ? [] : [`${name}.`];
 }
 
-/** Whether some server would get a command from one layer and a library from another. */
+/**
+ * Checks whether some server would get both an `archive_command` and an `archive_library`, for example from
+ * different layers.
+ */
 export function hasBothArchivers({ parameters }: PostgresSpec = {}, memberIds: readonly MemberId[]): boolean {
   return memberIds
     .flatMap((id) => [parametersOf(parameters, id, "primary"), parametersOf(parameters, id, "standby")])

@@ -1,14 +1,17 @@
-/** The resources of PostgreSQL's host. Limits of a container count. */
+/** The resources of PostgreSQL's host, reduced to the limits of its container if it has any. */
 export interface MachineFacts {
   readonly memoryBytes: number;
-  /** A control group allows less than the machine has. */
+  /** True if a control group allows less memory than the machine has. */
   readonly isMemoryLimited: boolean;
-  /** Equal for members that use the same memory: that of one host, or one limit. Absent: its supervisor is older than 0.6.0. */
+  /**
+   * An id that is equal for members that share their memory, because they run on one host or under one limit.
+   * Absent if the member's supervisor is older than 0.6.0.
+   */
   readonly memoryId?: string;
-  /** Whole cores, at least one. */
+  /** The number of whole cores, which is at least one. */
   readonly cores: number;
-  /** The disk of the data directory. `unknown`: the kernel does not say. */
+  /** The kind of disk that holds the data directory. It is `unknown` if the kernel does not report it. */
   readonly disk: "ssd" | "rotating" | "unknown";
-  /** Size of the file system of the data directory. */
+  /** The size of the file system that holds the data directory. */
   readonly diskBytes: number;
 }

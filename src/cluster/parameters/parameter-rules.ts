@@ -1,12 +1,15 @@
-/** What the name of a parameter says about who may set it, and where. */
+/**
+ * The rules for who may set a PostgreSQL parameter and in which layer. They depend on the parameter's name,
+ * and in a few cases on its value.
+ */
 import { own } from "../../base/records.ts";
 import { normalizeValue } from "./parameter-value.ts";
 import type { ServerSetting } from "./server-settings.ts";
 import { namesInSetting } from "./setting-list.ts";
 
 /**
- * Parameters that are guacamole's, and where what they say is asked for instead. A test holds this list to what
- * `postgres/parameters/render-config.ts` writes.
+ * The parameters that guacamole manages itself, each with a hint that says why, or where to configure the
+ * same thing instead. A test checks this list against what `postgres/parameters/render-config.ts` writes.
  */
 const OWNED: Readonly<Record<string, string>> = {
   synchronous_standby_names:
@@ -50,8 +53,9 @@ const OWNED: Readonly<Record<string, string>> = {
 };
 
 /**
- * The owned parameters that have one value on every host, in every role and in every replication mode, as `pg_settings` shows it. A test
- * holds this list to what `postgres/parameters/render-config.ts` writes.
+ * The managed parameters that have the same value on every host, in every role and in every replication mode,
+ * with that value as `pg_settings` shows it. A test checks this list against what
+ * `postgres/parameters/render-config.ts` writes.
  */
 export const FIXED: readonly (Pick<ServerSetting, "type" | "unit"> & { value: string; names: string[] })[] = [
   { type: "bool", unit: null, value: "on", names: ["fsync", "full_page_writes", "synchronous_commit"] },
@@ -62,38 +66,47 @@ export const FIXED: readonly (Pick<ServerSetting, "type" | "unit"> & { value: st
   { type: "integer", unit: "ms", value: "60000", names: ["wal_sender_timeout"] },
 ];
 
-/** Whether guacamole gives the parameter this value anyway, in whichever spelling. */
+/** Checks whether guacamole always gives the parameter this value, however the value is spelled. */
 export function isSetAnyway(name: string, text: string): boolean {
   const fixed = FIXED.find(({ names }) => names.includes(name));
   const read = fixed && normalizeValue(text, { ...fixed, min: null, max: null, choices: null });
   return read?.ok === true && read.value === fixed?.value;
 }
 
-/** Releases have accepted these, so scripts and spec files may set them. They are stored, and have no effect. */
+/**
+ * Managed parameters that earlier releases let users set, so scripts and spec files may still set them. Their
+ * values are accepted and stored, but have no effect.
+ */
 export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
   "sync_replication_slots",
   "synchronized_standby_slots",
   "wal_sender_shutdown_timeout",
 ]);
 
-/** A standby with one of these would stop somewhere of its own. */
+/**
+ * Matches the `recovery_target` parameters. A standby with one of them would stop its replay at that target.
+ */
 const RECOVERY_TARGET = /^recovery_target(_|$)/;
 
-/** Where what this parameter says is asked for instead; null: it may be set. */
+/**
+ * Returns the hint for a parameter that guacamole manages, which says why, or where to configure the same
+ * thing instead. Returns null if users may set the parameter.
+ */
 export function ownerOf(name: string): string | null {
   return own(OWNED, name) ?? (RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null);
 }
 
 /**
- * guacamole runs this command itself, to ask the archive for WAL. PostgreSQL has an empty one, except on delayed standbys: whoever fetches
- * WAL from an archive could go on after its pledge to receive none (`roadmap/0002-failover.md`).
+ * guacamole runs `restore_command` itself, to fetch WAL from the archive. PostgreSQL gets an empty
+ * `restore_command`, except on delayed standbys. A standby that fetches WAL from an archive could otherwise
+ * continue to do so after its pledge to accept no more WAL (`roadmap/0002-failover.md`).
  */
 export const USED_BY_GUACAMOLE = "restore_command";
 
-/** They name the place of the archive. */
+/** The two commands that contain the location of the archive. */
 export const ARCHIVE_COMMANDS: readonly string[] = ["archive_command", USED_BY_GUACAMOLE];
 
-/** The archive's parameters. Only `admin` changes them, and `--keep-archive` keeps them. */
+/** The parameters of WAL archiving. Only `admin` may change them, and `--keep-archive` retains them. */
 export const ARCHIVE_PARAMETERS: readonly string[] = [
   ...ARCHIVE_COMMANDS,
   "archive_library",
@@ -101,7 +114,10 @@ export const ARCHIVE_PARAMETERS: readonly string[] = [
   "archive_timeout",
 ];
 
-/** What can end archiving, runs programs, loads code, opens files of any name, lets damage pass, or could lock the member out. */
+/**
+ * The parameters that only `admin` may change, because they can stop archiving, run programs, load code, open
+ * arbitrary files, hide corruption, or lock the member out.
+ */
 const GUARDED: ReadonlySet<string> = new Set([
   ...ARCHIVE_PARAMETERS,
   "allow_system_table_mods",
@@ -132,10 +148,16 @@ const GUARDED: ReadonlySet<string> = new Set([
   "zero_damaged_pages",
 ]);
 
-/** Every library or list of them, also of majors to come. */
+/**
+ * Matches every parameter that names a library or a list of libraries, also in future major versions of
+ * PostgreSQL.
+ */
 const LIBRARIES = /_librar(?:y|ies)$/;
 
-/** With another value, the text that a superuser sends means something else: a quoted value may end early, or a condition hold. */
+/**
+ * The parameters that change how PostgreSQL interprets the SQL that a superuser sends. With another value, a
+ * quoted string may end early, or a condition may become true.
+ */
 const READING: ReadonlySet<string> = new Set([
   "array_nulls",
   "backslash_quote",
@@ -143,15 +165,21 @@ const READING: ReadonlySet<string> = new Set([
   "transform_null_equals",
 ]);
 
-/** Encodings in which a backslash can be the second byte of a character, by all of their names, without punctuation. */
+/**
+ * Matches the encodings in which a backslash can be the second byte of a character, by all of their names,
+ * written without punctuation.
+ */
 const SWALLOWING_ENCODING =
   /^(?:sjis|shiftjis(?:2004)?|mskanji|big5|gbk|gb18030|uhc|johab|win(?:dows)?9(?:32|36|49|50))$/;
 
-/** Of extensions: words that mean the same. */
+/**
+ * Matches the parameters of extensions whose names suggest that they run programs, load code or open files,
+ * like those in `GUARDED`.
+ */
 const GUARDED_WORD =
   /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc|(?:archive|log)_directory|log_filename|datapath)$/;
 
-/** Whether only `admin` may change it, or set it to this value. */
+/** Checks whether only `admin` may change the parameter, or set it to this value. */
 export function isGuarded(name: string, value: string | null = null): boolean {
   if (GUARDED.has(name) || READING.has(name) || LIBRARIES.test(name) || GUARDED_WORD.test(name)) return true;
   return value !== null && (hidesCatalog(name, value) || hidesBackslashes(name, value));
@@ -163,12 +191,18 @@ function hidesBackslashes(name: string, value: string): boolean {
   );
 }
 
-/** Functions in a schema before `pg_catalog` take the place of PostgreSQL's own: a superuser's next query would run them. */
+/**
+ * Checks whether a `search_path` puts a schema before `pg_catalog`. Functions in that schema would override
+ * PostgreSQL's own, and a superuser's next query would run them.
+ */
 function hidesCatalog(name: string, value: string): boolean {
   return name === "search_path" && (namesInSetting(name, value) ?? []).indexOf("pg_catalog") > 0;
 }
 
-/** A server that starts as a standby refuses to with less of these than its primary had; each server here starts as one. */
+/**
+ * The parameters for which a standby refuses to start if its value is lower than its primary's was. guacamole
+ * starts every server as a standby.
+ */
 export const STANDBY_LIMITS = [
   "max_connections",
   "max_locks_per_transaction",
@@ -179,14 +213,14 @@ export const STANDBY_LIMITS = [
 
 export type StandbyLimit = (typeof STANDBY_LIMITS)[number];
 
-/** Whether it is one that no standby may have less of than its primary. */
+/** Checks whether this is a parameter whose value must not be lower on a standby than on its primary. */
 export function isStandbyLimit(name: string): name is StandbyLimit {
   return (STANDBY_LIMITS as readonly string[]).includes(name);
 }
 
 /**
- * Fewer are refused, and raised where a server's own files say so. With none PostgreSQL takes no notice of
- * `synchronous_standby_names`: it acknowledges every commit alone (`SyncRepRequested()` in `syncrep.h`). Each standby needs one, and
- * each clone two.
+ * The lowest `max_wal_senders`. A lower value is refused in the spec, and is raised if a server's own files
+ * set it. With 0, PostgreSQL ignores `synchronous_standby_names`, and acknowledges every commit without a
+ * standby (`SyncRepRequested()` in `syncrep.h`). Each standby needs one WAL sender, and each clone needs two.
  */
 export const WAL_SENDERS_MIN = 10;

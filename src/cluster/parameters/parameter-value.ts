@@ -1,4 +1,4 @@
-/** Reads values of parameters as PostgreSQL does: type, unit, range. Pure. */
+/** Pure functions that parse the values of parameters as PostgreSQL does, by their type, unit and range. */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ServerSetting } from "./server-settings.ts";
 
@@ -6,12 +6,13 @@ type Kind = Pick<ServerSetting, "type" | "unit" | "min" | "max" | "choices">;
 
 const MEMORY = { B: 1, kB: 2 ** 10, MB: 2 ** 20, GB: 2 ** 30, TB: 2 ** 40 } as const;
 const TIME = { us: 1, ms: 1e3, s: 1e6, min: 60e6, h: 3_600e6, d: 86_400e6 } as const;
-/** One line of a configuration file. */
+/** The longest value of a parameter, which has to fit on one line of a configuration file. */
 const VALUE_LENGTH_MAX = 4_000;
 
 /**
- * A value in the form of `pg_settings.setting`, so that different texts for one value are equal. The error continues a sentence that
- * begins with the parameter's name, and never repeats the value.
+ * Converts a value to the form of `pg_settings.setting`, so that different spellings of one value become
+ * equal. An error is the rest of a sentence that starts with the parameter's name, and never repeats the
+ * value.
  */
 export function normalizeValue(text: string, kind: Kind): Result<string, string> {
   const flaw = validateText(text);
@@ -27,17 +28,18 @@ export function normalizeValue(text: string, kind: Kind): Result<string, string>
     case "string":
       return ok(text);
     default:
-      // A type of a newer PostgreSQL. The server is asked before anything is accepted.
+      // A newer PostgreSQL may have further types. Their values pass, because the server is asked before any
+      // change is accepted.
       return ok(text);
   }
 }
 
-/** A value of a request in the words of PostgreSQL's files and catalogs. */
+/** Converts a value from a request to the text that PostgreSQL's files and catalogs use. */
 export function textOfValue(value: string | number | boolean): string {
   return typeof value === "boolean" ? (value ? "on" : "off") : String(value);
 }
 
-/** Why no parameter can have this value. Null: one can. */
+/** Returns why no parameter can have this text as its value, or null if the text is acceptable. */
 export function validateText(text: string): string | null {
   if (text.length > VALUE_LENGTH_MAX) return `must have at most ${VALUE_LENGTH_MAX} characters`;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what would break the line.
@@ -67,8 +69,9 @@ function parseEnum(text: string, choices: readonly string[]): Result<string, str
 }
 
 /**
- * PostgreSQL takes more words than `pg_settings` lists: whatever can be on and off takes the words of a boolean, and a few have an old
- * name (the entries marked hidden in PostgreSQL's `guc_tables.c`).
+ * Translates a word that PostgreSQL accepts although `pg_settings` does not list it. An enum with `on` and
+ * `off` also accepts the other words for a boolean, and a few values have an old name. These are the entries
+ * marked as hidden in PostgreSQL's `guc_tables.c`.
  */
 function unlistedWord(word: string, isSwitch: boolean): string {
   if (isSwitch && TRUE.includes(word)) return "on";
@@ -96,7 +99,7 @@ function parseNumber(text: string, kind: Kind): Result<string, string> {
   return ok(formatNumber(value));
 }
 
-/** Like C's `strtol` with base 0: a leading zero makes a whole number octal. */
+/** Parses a number like C's `strtol` with base 0, where a leading zero makes a whole number octal. */
 export function readNumber(digits: string): number {
   const [, sign = "", body = ""] = /^([+-]?)(.*)$/.exec(digits) ?? [];
   const isOctal = /^0[0-7]+$/.test(body);
@@ -104,7 +107,10 @@ export function readNumber(digits: string): number {
   return sign === "-" ? -value : value;
 }
 
-/** In the parameter's own unit. Null: the value's unit does not fit. */
+/**
+ * Converts a value from `unit` to the parameter's own unit `base`. Returns null if the two units do not
+ * measure the same thing.
+ */
 function scale(value: number, unit: string, base: string | null): number | null {
   if (unit === "") return value;
   const [, count = "", word = ""] = /^(\d*)([A-Za-z]+)$/.exec(base ?? "") ?? [];
@@ -117,7 +123,7 @@ function scale(value: number, unit: string, base: string | null): number | null 
   return null;
 }
 
-/** Rounds to the nearest, half to even, like C's `rint`. */
+/** Rounds to the nearest integer, and a half to the even one, like C's `rint`. */
 function roundEven(value: number): number {
   const below = Math.floor(value);
   const rest = value - below;
@@ -146,7 +152,7 @@ function wrongUnit(base: string | null): string {
     : `must have one of the units ${unitsOf(base).join(", ")} (or none, for ${base})`;
 }
 
-/** The allowed values of a parameter, for people. */
+/** Describes the allowed values of a parameter, for a message to the user. */
 export function rangeOf({ type, unit, min, max, choices }: Kind): string {
   if (type === "bool") return "on or off";
   if (type === "enum") return `one of ${(choices ?? []).join(", ")}`;
@@ -158,7 +164,7 @@ export function rangeOf({ type, unit, min, max, choices }: Kind): string {
 const SHOWN_MEMORY = ["TB", "GB", "MB", "kB"] as const;
 const SHOWN_TIME = ["d", "h", "min", "s", "ms"] as const;
 
-/** A server's value as SHOW prints it: in the largest unit that gives a whole number. */
+/** Formats a server's value as `SHOW` prints it, in the largest unit that gives a whole number. */
 export function showValue({ setting, unit, type }: Pick<ServerSetting, "setting" | "unit" | "type">): string {
   const value = Number(setting);
   if (unit === null || type !== "integer" || !(value > 0)) return setting;

@@ -1,17 +1,29 @@
+/**
+ * The PostgreSQL parameters that operators configure in the spec, and the functions that resolve and change
+ * them.
+ *
+ * Parameters are set in layers. A member's value overrides the value for its role (primary or standby), which
+ * overrides the value for the cluster. Parameters that guacamole manages itself are never taken from the
+ * layers.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { byName } from "../../base/records.ts";
 import { ownerOf, USED_BY_GUACAMOLE } from "./parameter-rules.ts";
 
-/** The operators' parameters: names in lower case, values as in PostgreSQL's files. */
+/** PostgreSQL parameters by lower-case name, with values written as in `postgresql.conf`. */
 export type Parameters = Readonly<Record<string, string>>;
 
-/** Which layer sets a value: the member's wins over its role's, and that over the cluster's. */
+/**
+ * The layer that sets a value. The member's layer overrides the role's layer, which overrides the cluster's.
+ */
 export type ParameterScope = "cluster" | "role" | "member";
 
-/** The role of the server. Parameters can differ by it. */
+/** The role of a server. Each role has its own layer of parameters. */
 export type ParameterRole = "primary" | "standby";
 
-/** The operators' parameters in layers (`roadmap/0004-postgres-configuration.md`). Absent layers are empty. */
+/**
+ * The configured parameters, in layers (`roadmap/0004-postgres-configuration.md`). An absent layer is empty.
+ */
 export interface ParameterLayers {
   readonly cluster?: Parameters;
   readonly primary?: Parameters;
@@ -24,7 +36,10 @@ export interface DesiredParameter {
   readonly from: ParameterScope;
 }
 
-/** A change of the layers. Null removes a parameter, so that the next layer counts. */
+/**
+ * The changes to one layer, by parameter name. Null removes the parameter from the layer, so that the value
+ * of the next layer applies.
+ */
 export type ParameterChanges = Readonly<Record<string, string | null>>;
 
 export interface ParameterLayersChange {
@@ -34,17 +49,20 @@ export interface ParameterLayersChange {
   readonly members?: Readonly<Record<MemberId, ParameterChanges>>;
 }
 
-/** A name at the start of a line in `postgresql.conf`. With a dot it belongs to an extension. */
+/**
+ * Matches a parameter name as `postgresql.conf` accepts it. A name with a dot belongs to an extension or an
+ * application.
+ */
 const NAME = /^[a-z_][a-z0-9_$]*(\.[a-z_][a-z0-9_$]*)*$/;
 const NAME_LENGTH_MAX = 63;
 
-/** The stored form of a name. Null: it is invalid. */
+/** Returns a parameter name in its stored, lower-case form, or null if the name is invalid. */
 export function parseParameterName(text: string): string | null {
   const name = text.trim().toLowerCase();
   return name.length <= NAME_LENGTH_MAX && NAME.test(name) ? name : null;
 }
 
-/** The desired parameters of a member's server in this role, by name. */
+/** Resolves the layers into the parameters that a member's server should have in the given role. */
 export function desiredParameters(
   layers: ParameterLayers,
   memberId: MemberId,
@@ -52,7 +70,7 @@ export function desiredParameters(
 ): ReadonlyMap<string, DesiredParameter> {
   const desired = new Map<string, DesiredParameter>();
   const put = (parameters: Parameters | undefined, from: ParameterScope) => {
-    // Earlier releases let operators set some that are guacamole's now.
+    // A spec from an earlier release may contain parameters that guacamole manages itself. They are skipped.
     for (const [name, value] of Object.entries(parameters ?? {}))
       if (ownerOf(name) === null) desired.set(name, { value, from });
   };
@@ -62,7 +80,10 @@ export function desiredParameters(
   return desired;
 }
 
-/** The same without their sources. Null: there are none. */
+/**
+ * Returns the values of `desiredParameters`, sorted by name and without their layers, or null if no parameter
+ * is configured.
+ */
 export function parametersOf(
   layers: ParameterLayers | undefined,
   memberId: MemberId,
@@ -73,7 +94,10 @@ export function parametersOf(
   return Object.fromEntries(desired.map(([name, { value }]) => [name, value] as const).sort(byName));
 }
 
-/** Brings WAL from the archive. Empty: nothing does. */
+/**
+ * Returns the cluster's `restore_command`, which fetches WAL from the archive, or an empty string if none is
+ * configured.
+ */
 export function restoreCommandOf({
   postgres,
 }: {
@@ -82,7 +106,10 @@ export function restoreCommandOf({
   return postgres?.parameters?.cluster?.[USED_BY_GUACAMOLE] ?? "";
 }
 
-/** The layers after a change. Empty ones are removed, and so are those of removed members. */
+/**
+ * Returns the layers after a change. Empty layers are dropped, and so are the layers of members that are not
+ * in `memberIds`.
+ */
 export function changedLayers(
   layers: ParameterLayers,
   change: ParameterLayersChange,
@@ -101,7 +128,7 @@ export function changedLayers(
   return Object.fromEntries(Object.entries(whole).filter(([, layer]) => Object.keys(layer).length > 0));
 }
 
-/** The change that turns the layers `from` into `to`. */
+/** Returns the change that turns the layers `from` into the layers `to`. */
 export function layersChange(from: ParameterLayers, to: ParameterLayers): ParameterLayersChange {
   const ids = [
     ...new Set([...Object.keys(from.members ?? {}), ...Object.keys(to.members ?? {})]),
@@ -119,7 +146,7 @@ export function layersChange(from: ParameterLayers, to: ParameterLayers): Parame
   return Object.fromEntries(Object.entries(whole).filter(([, layer]) => Object.keys(layer).length > 0));
 }
 
-/** Whether both have the same values. */
+/** Checks whether two sets of layers have the same values in every layer. */
 export function isSameParameters(a: ParameterLayers, b: ParameterLayers): boolean {
   return Object.keys(layersChange(a, b)).length === 0;
 }
@@ -139,7 +166,7 @@ function changed(present: Parameters | undefined, change: ParameterChanges | und
   return Object.fromEntries(kept.sort(byName));
 }
 
-/** Every name in a change, once. */
+/** Returns the sorted names of the parameters in all layers, without duplicates. */
 export function namesOf({
   cluster,
   primary,

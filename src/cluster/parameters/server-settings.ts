@@ -1,3 +1,7 @@
+/**
+ * The types in which a member reports the parameters of its PostgreSQL, and the result of testing new
+ * parameters.
+ */
 import type { Result } from "../../base/result.ts";
 
 /** A server's row of `pg_settings`. */
@@ -7,16 +11,25 @@ export interface ServerSetting {
   readonly setting: string;
   readonly unit: string | null;
   readonly type: "bool" | "integer" | "real" | "string" | "enum";
-  /** `internal`, `postmaster`, `sighup`, `superuser-backend`, `backend`, `superuser`, `user`. */
+  /**
+   * The `context` column: `internal`, `postmaster`, `sighup`, `superuser-backend`, `backend`, `superuser` or
+   * `user`.
+   */
   readonly context: string;
   readonly min: string | null;
   readonly max: string | null;
   readonly choices: readonly string[] | null;
-  /** PostgreSQL's own word: `default`, `configuration file`, `command line`, `database`, … */
+  /**
+   * The source of the value as PostgreSQL names it, such as `default`, `configuration file`, `command line`
+   * or `database`.
+   */
   readonly source: string;
   readonly sourceFile: string | null;
   readonly pendingRestart: boolean;
-  /** Of `max_prepared_transactions`: how many there are. Absent or null: another parameter, or an older release. */
+  /**
+   * For `max_prepared_transactions`, the number of prepared transactions. It is null for other parameters,
+   * and absent if an older release reports the row.
+   */
   readonly inUse?: number | null;
   readonly description: string;
 }
@@ -29,10 +42,16 @@ export interface ConfigFileError {
   readonly error: string;
 }
 
-/** Values that sessions start with because of ALTER ROLE and ALTER DATABASE. */
+/**
+ * The values that ALTER ROLE and ALTER DATABASE have set for one parameter. New sessions start with these
+ * values.
+ */
 export interface ParameterOverrides {
   readonly count: number;
-  /** The first ones, by role and database. Null: any. */
+  /**
+   * The first few overrides, sorted by role and database. A null role or database means that the override
+   * applies to all roles or all databases.
+   */
   readonly first: readonly {
     readonly role: string | null;
     readonly database: string | null;
@@ -42,44 +61,68 @@ export interface ParameterOverrides {
 
 export interface ServerSettings {
   readonly settings: readonly ServerSetting[];
-  /** By the parameter's name in lower case. Absent: unknown. */
+  /**
+   * The overrides of ALTER ROLE and ALTER DATABASE, by lower-case parameter name. If the field is absent, the
+   * overrides are unknown.
+   */
   readonly overrides?: Readonly<Record<string, ParameterOverrides>>;
-  /** What `postgresql.auto.conf` says, whether or not it is in effect. Names are in lower case. Absent: an older release. */
+  /**
+   * The values in `postgresql.auto.conf`, whether or not they are in effect, with lower-case names. Members
+   * of older releases do not send this field.
+   */
   readonly altered?: readonly { readonly name: string; readonly value: string }[];
-  /** Prefixes before a dot that parameters on this server have. */
+  /** The prefixes (the part before the dot) of the extension parameters that this server knows. */
   readonly prefixes: readonly string[];
   readonly fileErrors: readonly ConfigFileError[];
-  /** Parameters that ALTER SYSTEM had changed, and that were removed from its file since the supervisor started. */
+  /**
+   * The parameters that ALTER SYSTEM had set, and that the supervisor has removed from `postgresql.auto.conf`
+   * since the supervisor started.
+   */
   readonly takenOut: readonly string[];
-  /** guacamole's own files that somebody had edited, and that were written again since the supervisor started. Absent: none. */
+  /**
+   * The files of guacamole that somebody had edited, and that the supervisor has rewritten since it started.
+   * An absent field means no files.
+   */
   readonly rewritten?: readonly string[];
 }
 
-/** What a parameter accepts, and when it takes effect. */
+/** The definition of a parameter: which values it accepts, and when a change takes effect. */
 export type SettingKind = Pick<
   ServerSetting,
   "name" | "unit" | "type" | "context" | "min" | "max" | "choices"
 >;
 
-/** What a PostgreSQL that has loaded the libraries of a configuration says of some names. */
+/**
+ * What a temporary PostgreSQL reports about the requested parameters after it has loaded the libraries of a
+ * configuration.
+ */
 export interface LibraryAnswer {
   readonly settings: readonly SettingKind[];
-  /** Of the preloaded libraries' parameters. */
+  /** The prefixes (the part before the dot) of the parameters that the preloaded libraries define. */
   readonly prefixes: readonly string[];
-  /** Names whose values in that configuration a library rejects. */
+  /** The parameters whose value in the tested configuration is rejected by their library. */
   readonly rejected: readonly string[];
-  /** By name: an installed library that knows it, and is not preloaded. */
+  /**
+   * Maps a parameter to an installed library that is not preloaded, and whose file contains the parameter's
+   * name.
+   */
   readonly unloaded: Readonly<Record<string, string>>;
 }
 
-/** The result of trying parameters on a server: `refused` in PostgreSQL's words; `unknown` if it was not possible. */
+/**
+ * The result of testing whether a server would start with new parameters. `fits` means that it would,
+ * `refused` carries PostgreSQL's message, and `unknown` means that the test could not run.
+ */
 export type TriedParameters =
-  /** `libraries` is absent if none was asked for, they could not be asked, or the release is before 0.5.0. */
+  /**
+   * `libraries` is absent if the request named no parameters for the libraries, if querying the libraries
+   * failed, or if the release is older than 0.5.0.
+   */
   | { readonly kind: "fits"; readonly libraries?: LibraryAnswer }
   | { readonly kind: "refused"; readonly why: string }
   | { readonly kind: "unknown"; readonly why: string };
 
-/** The result of a member's trial: without an answer it is unknown. */
+/** Converts a member's answer into a test result. If the member did not answer, the result is `unknown`. */
 export function trialOf(answer: Result<TriedParameters, string>): TriedParameters {
   return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
 }

@@ -1,4 +1,7 @@
-/** Parameters that are lists of names. PostgreSQL stores them with its own quotes, so equal lists can have different texts. */
+/**
+ * The parameters whose values are lists of names. PostgreSQL stores these values with its own quoting, so
+ * equal lists can have different texts.
+ */
 const LISTS: ReadonlySet<string> = new Set([
   "local_preload_libraries",
   "search_path",
@@ -9,7 +12,8 @@ const LISTS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The names in such a list, in PostgreSQL's lower case. Null: the parameter is no list of names.
+ * Splits the value of a list parameter into its names, and folds unquoted names to lower case. Returns null
+ * if the parameter is not a list of names.
  *
  * @see PostgreSQL's `variable_is_guc_list_quote` and `SplitGUCList`.
  */
@@ -19,11 +23,11 @@ export function namesInSetting(name: string, value: string): readonly string[] |
   const names = [...found].map(([word, quoted]) =>
     quoted === undefined ? word.trim().toLowerCase() : quoted.replaceAll('""', '"'),
   );
-  // An empty list is stored as one empty name.
+  // PostgreSQL stores an empty list as one empty name.
   return names.filter((each) => each !== "");
 }
 
-/** Whether two values in PostgreSQL's catalogs mean the same. */
+/** Checks whether two values of a parameter, as PostgreSQL's catalogs store them, mean the same. */
 export function isSameSetting(name: string, a: string, b: string): boolean {
   const [these, those] = [namesInSetting(name, a), namesInSetting(name, b)];
   return these === null || those === null ? a === b : JSON.stringify(these) === JSON.stringify(those);

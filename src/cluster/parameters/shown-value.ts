@@ -1,12 +1,18 @@
-/** Whether a desired value is the one that PostgreSQL shows, which has its own form. */
+/**
+ * Compares a configured value with the value in `pg_settings`. PostgreSQL shows some values in another
+ * spelling than the one that was configured.
+ */
 import { readNumber } from "./parameter-value.ts";
 import type { ServerSetting } from "./server-settings.ts";
 
 type Shown = Pick<ServerSetting, "name" | "type" | "setting">;
 
-/** @param wanted in the form of `normalizeValue`. */
+/**
+ * Checks whether a server runs with the configured value.
+ * @param wanted the configured value, as `normalizeValue` returns it.
+ */
 export function isSameValue(wanted: string, { name, type, setting }: Shown): boolean {
-  // Modes of files are shown in octal.
+  // Numbers are compared by value, because PostgreSQL shows file modes in octal.
   if (type === "integer" || type === "real") return readNumber(wanted) === readNumber(setting);
   if (wanted === setting) return true;
   switch (name.toLowerCase()) {
@@ -14,7 +20,7 @@ export function isSameValue(wanted: string, { name, type, setting }: Shown): boo
       return wanted === "on" && setting === "pglz";
     case "datestyle":
       return isSameDateStyle(wanted, setting);
-    // Since PostgreSQL 19 it is a list, which is shown sorted.
+    // Since PostgreSQL 19, `log_min_messages` is a list, and PostgreSQL shows the list sorted.
     case "log_min_messages":
       return wordsOf(wanted).toSorted().join() === wordsOf(setting).toSorted().join();
     case "timezone":
@@ -27,18 +33,24 @@ export function isSameValue(wanted: string, { name, type, setting }: Shown): boo
   }
 }
 
-/** As in `check_datestyle`, which accepts any longer word with these two beginnings. */
+/**
+ * The spellings of each date order in `DateStyle`. As in PostgreSQL's `check_datestyle`, any word that starts
+ * with `euro` or `noneuro` is accepted.
+ */
 const ORDERS: readonly (readonly [RegExp, string])[] = [
   [/^(dmy|euro.*)$/, "dmy"],
   [/^(mdy|us|noneuro.*)$/, "mdy"],
   [/^ymd$/, "ymd"],
 ];
 
-/** A missing part stays as it was: PostgreSQL shows both style and order. */
+/**
+ * Compares only the parts that the configured value names. PostgreSQL always shows both the style and the
+ * order, and a part that is not configured keeps its previous value.
+ */
 function isSameDateStyle(wanted: string, setting: string): boolean {
   const shown = wordsOf(setting);
   const words = wordsOf(wanted);
-  // German implies its order if none is given.
+  // The style `German` implies the order DMY if no order is given.
   const isGerman = words.length === 1 && words[0] === "german";
   return words.length > 0 && [...words, ...(isGerman ? ["dmy"] : [])].every((word) => shown.includes(word));
 }
@@ -50,7 +62,7 @@ function wordsOf(list: string): readonly string[] {
     .map((word) => ORDERS.find(([form]) => form.test(word))?.[1] ?? word);
 }
 
-/** `utf8`, `UTF-8` and `unicode` mean the same. */
+/** Normalizes the name of an encoding, so that `utf8`, `UTF-8` and `unicode` are equal. */
 function encodingName(text: string): string {
   const plain = text.toLowerCase().replace(/[^a-z0-9]/g, "");
   return plain === "unicode" ? "utf8" : plain;

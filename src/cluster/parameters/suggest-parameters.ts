@@ -1,6 +1,7 @@
 /**
- * Suggested values for PostgreSQL's parameters, by hardware and workload. They are careful rules of thumb, each with its reason, as a
- * starting point for measurements. Pure.
+ * Suggests values for PostgreSQL's parameters from the hardware and the workload. The suggestions are
+ * conservative rules of thumb, meant as a starting point for measurements, and each comes with its reason.
+ * All functions are pure.
  *
  * @see https://www.postgresql.org/docs/current/runtime-config-resource.html
  */
@@ -8,15 +9,18 @@ import type { MachineFacts } from "./machine-facts.ts";
 import type { Parameters } from "./parameters.ts";
 import { megabytesOf } from "./wal-sizes.ts";
 
-/** `web`: many short queries. `oltp`: many short changes. `analytics`: few long queries over much data. */
+/**
+ * The kinds of workload. `web` has many short queries, `oltp` has many short writes, and `analytics` has few
+ * long queries over much data.
+ */
 export const WORKLOADS = ["web", "oltp", "analytics", "mixed"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
 export interface Suggestion {
   readonly name: string;
-  /** As in PostgreSQL's files. */
+  /** The suggested value, written as in `postgresql.conf`. */
   readonly value: string;
-  /** One sentence. */
+  /** One sentence that explains the value to the user. */
   readonly reason: string;
 }
 
@@ -26,7 +30,7 @@ const GB = 1024 * MB;
 
 const SLOT_LIMIT = "max_slot_wal_keep_size";
 
-/** Connections if none are given. */
+/** The number of connections that is assumed for each workload if the user gives none. */
 export const CONNECTIONS: Readonly<Record<Workload, number>> = {
   web: 200,
   oltp: 300,
@@ -34,7 +38,7 @@ export const CONNECTIONS: Readonly<Record<Workload, number>> = {
   mixed: 100,
 };
 
-/** The largest amount of WAL between two checkpoints, on a large disk. */
+/** The `max_wal_size` for each workload, if the disk is large enough. */
 const WAL_BYTES: Readonly<Record<Workload, number>> = {
   web: 4 * GB,
   oltp: 8 * GB,
@@ -42,14 +46,21 @@ const WAL_BYTES: Readonly<Record<Workload, number>> = {
   mixed: 4 * GB,
 };
 
-/** Members on one host each get an equal part of its memory and of its disk. @param all includes `facts`. */
+/**
+ * Returns one member's share of its host. Members on the same host each get an equal part of the memory and
+ * of the disk.
+ * @param all the hardware of all members, including `facts`.
+ */
 export function shareOf(facts: MachineFacts, all: readonly MachineFacts[]): MachineFacts {
   const { memoryId, memoryBytes, diskBytes } = facts;
   const sharedBy = memoryId === undefined ? 1 : all.filter((each) => each.memoryId === memoryId).length;
   return { ...facts, memoryBytes: memoryBytes / sharedBy, diskBytes: diskBytes / sharedBy };
 }
 
-/** The smaller resources of two machines, because every member may become primary. */
+/**
+ * Returns the smaller of each resource of two machines. Parameters must suit the weakest machine, because any
+ * member may become primary.
+ */
 export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
   const ranks = ["rotating", "unknown", "ssd"] as const;
   return {
@@ -61,7 +72,7 @@ export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
   };
 }
 
-/** In a useful order for reading. */
+/** Returns the suggestions in an order that is useful for reading: memory, cores, WAL and disk. */
 export function suggestParameters(
   facts: MachineFacts,
   workload: Workload,
@@ -75,7 +86,11 @@ export function suggestParameters(
   ];
 }
 
-/** The suggestions for a cluster that has no data yet. @param own the spec's parameters for the cluster, which override them. */
+/**
+ * Returns the suggested parameters for a cluster that has no data yet.
+ * @param own the cluster-wide parameters of the spec, which take precedence over the suggestions. Their
+ * `max_connections` is used for the calculation.
+ */
 export function firstParameters(
   facts: MachineFacts,
   workload: Workload,
@@ -83,14 +98,19 @@ export function firstParameters(
   own: Parameters = {},
 ): Parameters {
   const suggested = suggestParameters(facts, workload, Number(own["max_connections"]) || undefined);
-  // PostgreSQL does not start with less than two segments, so initdb's own size stays then.
+  // PostgreSQL does not start if `min_wal_size` or `max_wal_size` is below two WAL segments. A smaller
+  // suggestion is dropped, so that the value from `initdb` stays.
   const fitting = suggested.filter(
     ({ name, value }) => !name.endsWith("_wal_size") || (megabytesOf(value) ?? 0) >= 2 * segmentMb,
   );
   return Object.fromEntries(fitting.map(({ name, value }) => [name, value]));
 }
 
-/** A running server loses a slot that is beyond a lower limit, so that is not suggested. @param present -1 is no limit. */
+/**
+ * Suggests the current `max_slot_wal_keep_size` instead of a lower one, because a running server invalidates
+ * the slots that exceed a lowered limit.
+ * @param present the current value, where -1 means no limit.
+ */
 export function keepingSlots(suggestion: Suggestion, present: string | null): Suggestion {
   if (suggestion.name !== SLOT_LIMIT || present === null) return suggestion;
   const isLower = present === "-1" || (megabytesOf(suggestion.value) ?? 0) < (megabytesOf(present) ?? 0);
@@ -106,7 +126,7 @@ function ofMemory(
   const whose = isMemoryLimited ? "the memory limit per member" : "the memory per member";
   const sharedBytes = Math.max(32 * MB, memoryBytes / 4);
   const maintenanceBytes = Math.min(2 * GB, memoryBytes / (workload === "analytics" ? 8 : 16));
-  // A query can sort and hash several times at once, in several processes.
+  // A query can run several sorts and hashes at once, in several processes, and each may use `work_mem`.
   const shares = workload === "analytics" ? 4 : 3;
   const workBytes = Math.max(4 * MB, (memoryBytes - sharedBytes) / (connections * shares));
   return [
@@ -236,7 +256,7 @@ function ofDisk({ disk }: MachineFacts): readonly Suggestion[] {
   ];
 }
 
-/** In whole megabytes, or gigabytes if that is the same. */
+/** Formats a size in whole megabytes, or in gigabytes if it is a multiple of 1024 MB. */
 function size(bytes: number): string {
   const whole = Math.max(1, Math.floor(bytes / MB));
   return whole % 1024 === 0 ? `${whole / 1024}GB` : `${whole}MB`;

@@ -1,25 +1,37 @@
 /**
- * Values that no restart brings into force. PostgreSQL does not start without room for its prepared transactions, so the supervisor raises
- * a value that is too low (`postgres/parameters/required-capacity.ts`). Only SQL knows all of them: they get a file at the next checkpoint.
+ * Detects a `max_prepared_transactions` that no restart can bring into effect.
+ *
+ * PostgreSQL does not start if it has more prepared transactions than this limit, so the supervisor raises a
+ * value that is too low (`postgres/parameters/required-capacity.ts`). Only an SQL query sees all prepared
+ * transactions, because each gets its file in `pg_twophase` only at the next checkpoint.
  */
 import type { MemberStatus } from "../observation.ts";
 
 export const PREPARED_LIMIT = "max_prepared_transactions";
 
-/** A sentence without its full stop. Null: the value is enough, or that is not known. */
+/**
+ * Returns why `wanted` is too low for the prepared transactions that exist, as a sentence without its full
+ * stop. Returns null if the value is high enough, or if their number is unknown.
+ */
 export function whyTooFewPrepared(wanted: number, inUse: number | null | undefined): string | null {
   if (inUse == null || !(wanted < inUse)) return null;
   const kept = inUse === 1 ? "a transaction is prepared" : `${inUse} transactions are prepared`;
   return `${PREPARED_LIMIT} cannot be ${wanted} while ${kept}: pg_prepared_xacts lists them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
 }
 
-/** The same for what the files of the primary say. */
+/**
+ * Returns why the `max_prepared_transactions` in the primary's configuration files cannot take effect at the
+ * next start, or null if no reason is known.
+ */
 export function whyNotAtNextStart(primary: MemberStatus | null | undefined): string | null {
   const limit = primary?.limits?.[PREPARED_LIMIT];
   return limit === undefined ? null : whyTooFewPrepared(limit.wanted, limit.inUse);
 }
 
-/** Why restarts of these servers would change nothing at all. Null: they may. */
+/**
+ * Returns why restarting these servers would change nothing: only `max_prepared_transactions` is pending, and
+ * its new value is too low. Returns null if a restart may change something.
+ */
 export function whyInVain(
   primary: MemberStatus | null | undefined,
   servers: readonly (MemberStatus | null | undefined)[],

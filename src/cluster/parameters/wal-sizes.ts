@@ -3,15 +3,17 @@ import { normalizeValue } from "./parameter-value.ts";
 
 const MEGABYTES = { type: "integer", unit: "MB", min: null, max: null, choices: null } as const;
 
-/** In MB. Null: it is no size. */
+/** Converts a parameter value to megabytes. Returns null if the value is not a size. */
 export function megabytesOf(value: string): number | null {
   const size = normalizeValue(value, MEGABYTES);
   return size.ok ? Number(size.value) : null;
 }
 
 /**
- * Parameters that are set before there is data are tried without knowing the size of its WAL segments, and PostgreSQL does not start with
- * less than two. Both texts lack their full stop. Null: all sizes fit.
+ * Checks `min_wal_size` and `max_wal_size` in all layers against the WAL segment size, because PostgreSQL
+ * does not start with less than two segments. Parameters that are set before the cluster has data were tested
+ * without knowing that size.
+ * @returns the cause and the remedy, each without a full stop, or null if all sizes are large enough.
  */
 export function whyWalTooSmall(
   spec: ClusterSpec,

@@ -1,4 +1,7 @@
-/** The record of failed `DEALLOCATE`s, and the move of a role to session pooling. */
+/**
+ * Records failed `DEALLOCATE` statements in the cluster state, and moves the affected role to session
+ * pooling. `failed-deallocate.ts` explains why such a failure can lose commits.
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
@@ -6,15 +9,21 @@ import { type ClusterState, memberById } from "../state.ts";
 import { type FailedDeallocate, roleOfLogin } from "./failed-deallocate.ts";
 import { byLoginOf, isModeChosen, pooledRoleOf, poolerOf } from "./pooler-spec.ts";
 
-/** The failures of further roles count as those of an unknown one. */
+/**
+ * The most roles that are recorded by name. The failures of further roles are recorded as those of an unknown
+ * role.
+ */
 const ROLES_MAX = 19;
 
-/** The failures that nobody has confirmed, one for each role. */
+/** Returns the recorded failures that no operator has confirmed yet, one for each role. */
 export function failedDeallocates({ unconfirmed = [] }: ClusterState): readonly FailedDeallocate[] {
   return unconfirmed.flatMap(({ deallocate }) => deallocate ?? []);
 }
 
-/** Records a failure, or extends the role's record. The role is moved only if nobody has chosen its mode meanwhile. */
+/**
+ * Records a failure, or extends the role's record. The role is moved to session pooling only if nobody has
+ * chosen its mode meanwhile.
+ */
 export function noteDeallocate(
   state: ClusterState,
   command: Command,
@@ -26,7 +35,7 @@ export function noteDeallocate(
   const hasRoom = named.length < ROLES_MAX || named.some((each) => each === failure.role);
   const role = hasRoom ? failure.role : null;
   const before = failedDeallocates(state).find((each) => each.role === role);
-  // The spec of a site that follows may be the other site's.
+  // A standby cluster moves no role, because its spec may be the other site's.
   const isMoved =
     moves && state.following == null && role !== null && !isModeChosen(byLoginOf(state.spec), role);
   const deallocate: FailedDeallocate = {

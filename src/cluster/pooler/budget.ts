@@ -1,34 +1,48 @@
-/** How many connections all poolers together may have to one server (`roadmap/0023-pooler.md`). */
+/**
+ * The connection budget: how many connections all poolers together may have to one server
+ * (`roadmap/0023-pooler.md`).
+ */
 
-/** A server's settings in force. */
+/** The connection limits that are in effect on a server. */
 export interface Slots {
   readonly maxConnections: number;
-  /** `superuser_reserved_connections` and `reserved_connections`. */
+  /** The sum of `superuser_reserved_connections` and `reserved_connections`. */
   readonly privileged: number;
 }
 
 export interface Budget extends Slots {
-  /** For direct clients and members. */
+  /** The connections that are set aside for direct clients and for members. */
   readonly reserve: number;
-  /** With which the poolers check the server and ask for passwords. */
+  /** The connections that the poolers use themselves, to check the server and to look up passwords. */
   readonly own: number;
-  /** The rest, for the poolers' clients. */
+  /** The remaining connections, which are for the poolers' clients. */
   readonly connections: number;
 }
 
-/** As one pooler has counted it on the primary, for all of them. */
+/** The budget and its use by all poolers, as one pooler has counted them on the primary. */
 export interface BudgetUse extends Budget {
-  /** Fewer than `connections` while direct clients have more than the reserve. */
+  /**
+   * The connections that the poolers' clients may use at present. This is less than `connections` while
+   * direct clients use more than the reserve.
+   */
   readonly available: number;
+  /** The server connections that the clients of all poolers hold. */
   readonly used: number;
-  /** Clients of this pooler that have waited for the budget for some seconds. */
+  /** The number of this pooler's clients that have waited for some seconds because the budget is used up. */
   readonly waiting: number;
 }
 
-/** One watches for a crash, one checks, and one asks for readers' passwords. */
+/**
+ * Each pooler has one connection that watches for a crash, one that checks the server, and one that looks up
+ * the passwords of readers.
+ */
 const OWN_OF_POOLER = 3;
 
-/** @param reserve Absent: a tenth of `max_connections`, and at least 10 unless that is more than a quarter. */
+/**
+ * Divides a server's connections.
+ * @param reserve defaults to a tenth of `max_connections`, and to at least 10 unless that is more than a
+ * quarter.
+ */
 export function budgetOf({ maxConnections, privileged }: Slots, poolers: number, reserve?: number): Budget {
   const kept = reserve ?? Math.ceil(Math.max(maxConnections / 10, Math.min(10, maxConnections / 4)));
   const own = OWN_OF_POOLER * poolers;
@@ -37,15 +51,18 @@ export function budgetOf({ maxConnections, privileged }: Slots, poolers: number,
 }
 
 /**
- * Whether each of so many clients can have a server connection of its own.
+ * Checks whether the budget can give each of `clients` clients a dedicated server connection.
  *
- * @param held the server connections that these clients share now, which they would give up.
+ * @param held the server connections that these clients share at present, and would give up.
  */
 export function sessionsFit(use: Pick<BudgetUse, "available" | "used">, clients: number, held = 0): boolean {
   return Math.max(0, use.used - held) + clients <= use.available;
 }
 
-/** The fullest of the poolers' counts, with the waiting clients of all. Null: none has counted. */
+/**
+ * Returns the count with the highest use among all poolers, with the waiting clients of all poolers added up.
+ * Returns null if no pooler has counted.
+ */
 export function budgetUseOf(poolers: readonly { readonly budget?: BudgetUse }[]): BudgetUse | null {
   const counts = poolers.flatMap(({ budget }) => budget ?? []);
   const [fullest] = counts.toSorted((a, b) => b.used - a.used);

@@ -1,3 +1,4 @@
+/** The calls between hosts that concern poolers. */
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hostCall, trusted } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
@@ -5,25 +6,31 @@ import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
 import type { JudgedChange, RolesQuestion } from "./refusals.ts";
 import { ENDING_MS_MAX, type Ended } from "./renewal.ts";
 
-/** A primary asks for a pause before it stops. */
+/** A primary's request that the poolers pause before it stops. */
 export interface PauseRequest {
-  /** Names the planned stop (`decision/pooler/planned-stop.ts`). */
+  /** The id of the planned stop (`decision/pooler/planned-stop.ts`). */
   readonly stopId: string;
-  /** Names this attempt. */
+  /** The id of this attempt to pause. */
   readonly id: string;
-  /** The stop is in the log up to here, which the called member may not have applied yet. */
+  /**
+   * The Raft log index up to which the planned stop is recorded. The called member may not have applied that
+   * entry yet.
+   */
   readonly logIndex: LogIndex;
 }
 
 export interface DrainRequest {
-  /** Its PostgreSQL is about to stop. */
+  /** The member whose PostgreSQL is about to stop. */
   readonly memberId: MemberId;
   readonly withinMs: number;
-  /** Absent: it is a standby, and readers go to another server. */
+  /** If absent, the server is a standby, and its readers are sent to another server without a pause. */
   readonly pause?: PauseRequest;
 }
 
-/** Waits until a host's pooler has left a server. The answer has the transactions that still run there at the end of the time. */
+/**
+ * Waits until a host's pooler runs no transaction on a server. The answer lists the transactions that still
+ * run there when the time is up.
+ */
 export const DRAIN_POOLER = hostCall({
   method: "drain-pooler",
   deadlineMs: PAUSE_TIMEOUT_MS_MAX + 5_000,
@@ -32,7 +39,7 @@ export const DRAIN_POOLER = hostCall({
   answerField: "running",
 });
 
-/** Takes a pause back. */
+/** Withdraws a pause request. */
 export const RESUME_POOLER = hostCall({
   method: "resume-pooler",
   deadlineMs: 2_000,
@@ -40,7 +47,10 @@ export const RESUME_POOLER = hostCall({
   answer: trusted<object>,
 });
 
-/** What the host's supervisor has said of its pooler lately; its pools can be two seconds old, unless `isFresh` is set. Null: nothing. */
+/**
+ * Returns the latest report of the host's supervisor about its pooler, or null if there is no report. The
+ * pools in it can be two seconds old, unless `isFresh` is set.
+ */
 export const DESCRIBE_POOLER = hostCall({
   method: "describe-pooler",
   deadlineMs: 1_000,
@@ -49,7 +59,10 @@ export const DESCRIBE_POOLER = hostCall({
   answerField: "report",
 });
 
-/** How roles stand with the poolers, by the called member's PostgreSQL. */
+/**
+ * Asks whether the poolers admit certain roles, before and after a planned change, according to the called
+ * member's PostgreSQL.
+ */
 export const JUDGE_ROLES = hostCall({
   method: "judge-roles",
   deadlineMs: 5_000,
@@ -58,7 +71,10 @@ export const JUDGE_ROLES = hostCall({
   answerField: "roles",
 });
 
-/** Has a host's pooler replace its server connections to a database. Null: to all. */
+/**
+ * Has a host's pooler replace its server connections to one database, or to all databases if `database` is
+ * null.
+ */
 export const RECONNECT_POOLER = hostCall({
   method: "reconnect-pooler",
   deadlineMs: ENDING_MS_MAX + 3_000,
@@ -66,7 +82,7 @@ export const RECONNECT_POOLER = hostCall({
   answer: trusted<Ended>,
 });
 
-/** Ends the clients that some roles have on a host's pooler. */
+/** Disconnects the clients of the given roles from a host's pooler. */
 export const END_POOLED_CLIENTS = hostCall({
   method: "end-pooled-clients",
   deadlineMs: ENDING_MS_MAX + 3_000,

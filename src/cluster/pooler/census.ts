@@ -1,31 +1,40 @@
-/** A server's own count of its connections, from which each pooler learns what all others hold. */
+/**
+ * A census is PostgreSQL's count of its connections. From it, each pooler learns how many connections all
+ * other poolers hold.
+ */
 import { type BudgetUse, budgetOf, type Slots } from "./budget.ts";
 import { modeOf, type PoolerSpec } from "./pooler-spec.ts";
 import type { OtherPool } from "./share-budget.ts";
 
-/** The connections of one pooler for one role and database. */
+/** The server connections of one pooler for one role and database. */
 export interface CountedPool {
   readonly role: string;
-  /** They show the same certificate as the session that asks. */
+  /** True if the connections present the same client certificate as the session that takes the census. */
   readonly isOwn: boolean;
+  /** The number of connections. */
   readonly held: number;
-  /** Those that were opened in the last second. */
+  /** The number of connections that were opened in the last second. */
   readonly young: number;
-  /** One has been idle for longer than it could be if a transaction waited. */
+  /** True if a connection has been idle for longer than it could be if a transaction were waiting for it. */
   readonly hasSpare: boolean;
 }
 
 export interface Census extends Slots {
-  /** Of all clients, also direct ones and guacamole's. */
+  /** The connections of all clients, including direct clients and guacamole itself. */
   readonly connections: number;
-  /** Those of the poolers' clients. */
+  /** The connections that serve the poolers' clients. */
   readonly pools: readonly CountedPool[];
 }
 
-/** Poolers leave so many connections free even when direct clients have taken the reserve: for a member's rewind, and for logins. */
+/**
+ * The connections that poolers leave free even when direct clients have used up the reserve. They are for a
+ * member's `pg_rewind`, and for logins.
+ */
 const LEFT_FREE = 3;
 
-/** The budget, and how much of it direct clients have left. */
+/**
+ * Returns the budget, how much of it the poolers use, and how much of it direct clients have left available.
+ */
 export function useOf(census: Census, poolers: number, reserve?: number): Omit<BudgetUse, "waiting"> {
   const budget = budgetOf(census, poolers, reserve);
   const used = census.pools.reduce((total, { held }) => total + held, 0);
@@ -35,10 +44,12 @@ export function useOf(census: Census, poolers: number, reserve?: number): Omit<B
 }
 
 /**
- * All that the server counts beyond this host's pools. Nobody says what another host wants: a pool is taken to want as many more as it
- * has just opened, and at least one, so that it finds room to show its demand. A transaction pool with a spare connection wants none.
+ * Returns the connections that the server counts beyond this host's pools. Hosts do not report their demand
+ * to each other, so it is estimated: a pool is assumed to want as many more connections as it has just
+ * opened. It is assumed to want at least one, so that it gets the capacity to show its demand. A transaction
+ * pool with a spare connection wants none.
  *
- * @param own by role: the connections that this host's pools had at the count.
+ * @param own the number of connections that this host's pools had for each role at the time of the census.
  */
 export function othersOf(
   { pools }: Census,
@@ -46,7 +57,8 @@ export function othersOf(
   spec: PoolerSpec,
 ): readonly OtherPool[] {
   const unmatched = new Map(own);
-  // Its own first. After a renewal this host's older connections show another certificate.
+  // Connections with this host's certificate are matched first. The others can be this host's too, because
+  // after a renewal its older connections present another certificate.
   return pools
     .toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn))
     .flatMap(({ role, isOwn, held: counted, young, hasSpare }) => {
@@ -54,7 +66,8 @@ export function othersOf(
       unmatched.set(role, (unmatched.get(role) ?? 0) - matched);
       const held = counted - matched;
       if (held === 0) return [];
-      // A process outlives its connection until its query ends, and no pool can give it back.
+      // These are this host's backends that belong to no pool. A backend outlives its connection until its
+      // query finishes, and no pool can release it.
       if (isOwn) return [{ isSession: true, held, growth: 0 }];
       const isSession = modeOf(spec, role) === "session";
       return [{ isSession, held, growth: hasSpare && !isSession ? 0 : Math.max(1, young) }];

@@ -1,33 +1,46 @@
 /**
- * With transaction pooling PgBouncer renames prepared statements, so SQL's `DEALLOCATE` cannot free one. The error aborts the transaction,
- * and PDO and DBD::Pg then report its rollback as a commit. Only PostgreSQL's log shows it (`roadmap/0023-pooler.md`).
+ * With transaction pooling, PgBouncer renames prepared statements, so SQL's `DEALLOCATE` cannot free them.
+ * The error aborts the transaction, and the drivers PDO and DBD::Pg then report its rollback as a commit.
+ * Only PostgreSQL's log shows these lost commits (`roadmap/0023-pooler.md`).
  */
 import { loginName } from "../roles/login-pair.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
-/** The failures of one role, in the cluster state. */
+/** The record of one role's failed `DEALLOCATE` statements in the cluster state. */
 export interface FailedDeallocate {
-  /** Null: its connection had ended, or PostgreSQL did not say whose it was. */
+  /**
+   * Null if the role is unknown, for example because the connection had closed, or PostgreSQL did not report
+   * its role.
+   */
   readonly role: string | null;
-  /** The name of one prepared statement, which tells the driver. */
+  /** The name of one of the prepared statements, which identifies the driver. */
   readonly statement: string;
-  /** They lie between these two times. */
+  /** The failures happened between `sinceMs` and `untilMs`. */
   readonly sinceMs: number;
   readonly untilMs: number;
-  /** The role had more clients than the budget has room for sessions. Absent: it never had. */
+  /**
+   * Set if the role had more clients than the budget could give sessions to. `room` is the number of sessions
+   * that would have fitted. If absent, the role never had too many clients.
+   */
   readonly excess?: { readonly clients: number; readonly room: number };
-  /** guacamole has given the role session pooling. */
+  /** Set if guacamole has moved the role to session pooling. */
   readonly isMoved?: true;
 }
 
-/** One failure, as the log has it. */
+/** One failed `DEALLOCATE`, as PostgreSQL's log shows it. */
 export interface LoggedFailure {
-  /** Null: the line does not say. */
+  /** Null if the log line has no process id. */
   readonly pid: number | null;
   readonly statement: string;
-  /** A refused login can write such lines under its own process id, so they count only if the process is a pooler's session. */
+  /**
+   * True if a refused login could have forged the log lines, under its own process id. The failure is then
+   * trusted only if the process is a pooler's session.
+   */
   readonly needsSession: boolean;
-  /** The log shows no transaction id, so at most a write to a foreign table or a notification was rolled back. */
+  /**
+   * True if the log shows that the transaction had no transaction id. At most a write to a foreign table or a
+   * notification was then rolled back.
+   */
   readonly mayBeHarmless: boolean;
 }
 
@@ -35,12 +48,15 @@ export interface LoggedFailure {
 export interface Backend {
   readonly pid: number;
   readonly role: string;
-  /** It is a server connection of a pooler. */
+  /** True if the session is a server connection of a pooler. */
   readonly isPooled: boolean;
   readonly ageMs: number;
 }
 
-/** The role whose mode a login has. One whose password is rotated has two logins, and the next one must not fail again. */
+/**
+ * Returns the role whose pool mode applies to a login name. A role with password rotation has two logins, and
+ * moving the role itself keeps the next login from failing in the same way.
+ */
 export function roleOfLogin({ declared }: ClusterSpec, login: string): string {
   const role = login.slice(0, -2);
   const isOfPair = [loginName(role, "a"), loginName(role, "b")].includes(login);

@@ -1,41 +1,48 @@
-/** Groups in rules. PgBouncer knows none, so its file names their members, which the supervisor reads from the primary. */
+/**
+ * Expands the groups in `pg_hba.conf` rules for PgBouncer. PgBouncer does not support groups, so its file
+ * lists their members, which the supervisor reads from the primary.
+ */
 import type { PooledRule, PoolerAccess } from "./pooler-access.ts";
 
-/** The groups that rules depend on. */
+/** The groups whose members the rules depend on. */
 export interface GroupsQuestion {
   readonly names: readonly string[];
-  /** Also each role that is called like a database. */
+  /** If true, each role with the same name as a database is a needed group too, as for `samerole`. */
   readonly ofDatabases: boolean;
 }
 
 export interface Group {
   readonly name: string;
-  /** The group itself and its members, direct or not. */
+  /** The group itself, and its direct and indirect members. */
   readonly members: readonly string[];
-  /** It has no other member, whose name PgBouncer's file cannot hold. */
+  /** True if `members` is complete. A member whose name PgBouncer's file cannot hold is left out. */
   readonly isWhole: boolean;
+  /** True if a database has the same name as the group. */
   readonly isDatabase: boolean;
 }
 
-/** What the primary has said. A group that does not exist is not `found`. */
+/** The primary's answer to a `GroupsQuestion`. A group that does not exist is missing from `found`. */
 export interface GroupMembers {
   readonly asked: GroupsQuestion;
   readonly found: readonly Group[];
 }
 
-/** Null: none. */
+/** Returns the groups that the rules depend on, or null if they depend on no group. */
 export function groupsIn(rules: readonly PooledRule[]): GroupsQuestion | null {
   const names = [...new Set(rules.flatMap(({ groups = [] }) => groups))].sort();
   const ofDatabases = rules.some(({ isSameRole }) => isSameRole === true);
   return names.length === 0 && !ofDatabases ? null : { names, ofDatabases };
 }
 
-/** The same for both servers of a pooler. */
+/**
+ * Returns the groups that the rules for both servers of a pooler depend on, or null if they depend on no
+ * group.
+ */
 export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsQuestion | null {
   return byGroups === undefined ? null : groupsIn([...byGroups.primaryRules, ...byGroups.standbyRules]);
 }
 
-/** With rules that have only names. */
+/** Returns the access settings with each group in the rules replaced by the names of its members. */
 export function accessWithMembers(access: PoolerAccess, known: GroupMembers | null): PoolerAccess {
   if (access.byGroups === undefined) return access;
   const { primaryRules, standbyRules } = access.byGroups;
@@ -46,14 +53,18 @@ export function accessWithMembers(access: PoolerAccess, known: GroupMembers | nu
   };
 }
 
-/** Where not all members are known, a rule that admits has the known ones, and a rule that refuses has everybody. */
+/**
+ * Replaces the groups in rules by their members. Where not all members are known, a rule that admits lists
+ * only the known members, and a rule that rejects applies to everybody.
+ */
 export function withMembers(rules: readonly PooledRule[], known: GroupMembers | null): readonly PooledRule[] {
   const byName = new Map(known?.found.map((group) => [group.name, group]));
   const groupOf = (name: string): Pick<Group, "members" | "isWhole"> =>
     byName.get(name) ?? { members: [], isWhole: known?.asked.names.includes(name) === true };
   const ofDatabases =
     known?.asked.ofDatabases === true ? known.found.filter((each) => each.isDatabase) : null;
-  // As in `pooledRules`.
+  // As in `pooledRules`, a user who was left out of a SCRAM rule must not get in with an MD5 hash through a
+  // later rule.
   let isScramOwed = false;
   return rules.flatMap(({ groups = [], isSameRole, ...given }) => {
     const rule =

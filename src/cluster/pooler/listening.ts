@@ -1,16 +1,25 @@
 /**
- * Decides whether a host's pooler listens (`roadmap/0023-pooler.md`). A driver tries its next host after a refused connection, and not after
- * an error. The supervisor decides, also without its member, and so this is no part of `decision`.
+ * Decides whether a host's pooler listens on its port (`roadmap/0023-pooler.md`). A driver tries the next
+ * host of its connection string after a refused connection, but not after an error. So a pooler that cannot
+ * serve closes its port when another pooler can serve, or may be able to. A cause that is common to all
+ * poolers closes no port.
+ *
+ * The supervisor makes this decision, even while its member is down. That is why this file is not in the
+ * layer `decision`.
  */
 
 /**
- * The other poolers, as this host knows them. `serve`: one does. `wait`: one starts, holds its clients, or has just begun to fail. `fail`: none
- * can serve. `unheard`: one that comes later in the connection string may. `unheard-before`: only earlier ones may.
+ * The state of the other poolers, as this host knows it:
+ * - `serve`: another pooler serves clients.
+ * - `wait`: another pooler is starting, is paused, or has only just begun to fail.
+ * - `fail`: no other pooler can serve.
+ * - `unheard`: an unreachable pooler that comes later in the connection string may be serving.
+ * - `unheard-before`: only unreachable poolers that come earlier in the connection string may be serving.
  */
 export const OTHER_POOLERS = ["serve", "wait", "fail", "unheard", "unheard-before"] as const;
 export type OtherPoolers = (typeof OTHER_POOLERS)[number];
 
-/** Why a port is closed, as a clause. */
+/** The reasons for which a pooler's port is closed, each as a clause for a message. */
 export const WHY_CLOSED = {
   "another-serves": "it cannot serve clients, and another pooler can",
   "cut-off": "it cannot serve clients, and a pooler that this host cannot reach may be able to",
@@ -22,31 +31,47 @@ export const WHY_CLOSED = {
 } as const;
 export type ClosedFor = keyof typeof WHY_CLOSED;
 
-/** Queries through a pooler fail. */
+/** An ongoing failure of the queries that check a pooler. */
 export interface PoolerFailure {
   readonly sinceMs: number;
-  /** A load balancer is told after so long. */
+  /** How long the failure is tolerated before it is reported to load balancers. */
   readonly borneMs: number;
-  /** `crowded`: PostgreSQL has no connection left. `refused`: it does not take the pooler's own password or certificate. */
+  /**
+   * `crowded` means that PostgreSQL has no free connection. `refused` means that PostgreSQL rejects the
+   * pooler's own password or certificate.
+   */
   readonly kind: "read-only" | "crowded" | "refused" | "other";
 }
 
 export interface ListeningView {
-  /** Null: it listens. */
+  /** Why the port is closed at present. Null if the pooler listens. */
   readonly closedFor: ClosedFor | null;
-  /** It listens only for readers. */
+  /** True if the pooler listens only for readers at present, and leaves writers unanswered. */
   readonly holdsWriters: boolean;
-  /** When a query last reached its readers' server. Null: none has, or no pooler of the cluster has had a reader. */
+  /**
+   * When a query last reached this pooler's server for readers. Null if no query has, or if no pooler of the
+   * cluster has had a reader.
+   */
   readonly servedReadersAtMs: number | null;
-  /** It holds clients for the next primary. */
+  /** True if the pooler is paused, and holds its clients for the next primary. */
   readonly isPaused: boolean;
-  /** Of the last query through it, which needs no port. `passed` is also one that has reached a standby of a site that follows. */
+  /**
+   * The result of the last test query through the pooler, which works without the port. In a standby cluster,
+   * a query that reaches a standby has `passed` too.
+   */
   readonly check: PoolerFailure | "passed" | "none-yet";
   readonly others: OtherPoolers;
-  /** When `others` was last `fail` or `wait`, or became `serve`. After a cause that was common to all, one pooler is the first to serve again. */
+  /**
+   * When `others` was last `fail` or `wait`, or last became `serve`. The grace period restarts at that time,
+   * because after a failure of all poolers one of them recovers before the rest.
+   */
   readonly othersFailedAtMs: number;
-  /** Since when the primary shows later rules than the pooler has. Null: it does not. */
+  /**
+   * Since when the primary has published newer `pg_hba.conf` rules than the pooler has. Null if the pooler's
+   * rules are current.
+   */
   readonly staleSinceMs: number | null;
+  /** The heartbeat timeout. */
   readonly patienceMs: number;
   readonly nowMs: number;
 }
@@ -55,14 +80,24 @@ export type Listening =
   | { readonly listens: false; readonly reason: ClosedFor }
   | {
       readonly listens: true;
-      /** `readers`: writers get no answer, as from a dead host. */
+      /**
+       * Why the pooler listens. `borne` means that the port stays open during a grace period or until the
+       * first check. `last` means that no later pooler in the connection string may be serving. `readers`
+       * means that only readers are served, and writers get no answer, as from a dead host.
+       */
       readonly reason: "serves" | "holds-clients" | "borne" | "none-better" | "last" | "readers";
     };
 
-/** A member that is restarted, or upgraded, is back by then. */
+/**
+ * The shortest time for which outdated rules are tolerated. A member that is restarted or upgraded is back
+ * within this time.
+ */
 const STALE_MS_MIN = 5_000;
 
-/** Closing ends the clients that are connected, so each cause is borne for the patience. */
+/**
+ * Decides whether the port is open, and why. Closing the port disconnects the connected clients, so each
+ * cause is tolerated for at least the heartbeat timeout.
+ */
 export function decideListening(view: ListeningView): Listening {
   const { closedFor, check, others, staleSinceMs, patienceMs, nowMs } = view;
   const isClosed = closedFor !== null;
@@ -71,18 +106,22 @@ export function decideListening(view: ListeningView): Listening {
   if (view.isPaused) return isClosed ? closed(closedFor) : open("holds-clients");
   if (staleSinceMs !== null && (isClosed || isOver(staleSinceMs, STALE_MS_MIN))) return closed("stale-rules");
   if (check === "passed") return open("serves");
-  // Its readers, and writers that wait for a primary, have nowhere else to go.
+  // No other pooler can serve, so this pooler's readers, and writers that wait for a primary, have nowhere
+  // else to go.
   if (others === "fail") return open("none-better");
   if (check === "none-yet") return asBefore;
   if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
   if (!isClosed && !isOver(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs)) return asBefore;
-  // Another pooler would meet the same limit, and this one serves on the connections that it has.
+  // Another pooler would hit the same connection limit, and this pooler still serves with the connections
+  // that it has.
   if (!isClosed && check.kind === "crowded") return open("none-better");
   if (others === "serve") return closed("another-serves");
   if (check.kind === "refused") return closed("login-refused");
-  // If all hosts are cut from each other, readers end up at the last. It keeps nobody from another pooler.
+  // The last pooler of the connection string stays open. If all hosts are partitioned from each other,
+  // readers end up there, and it keeps no client from another pooler.
   if (others === "unheard-before") return open("last");
-  // A cut looks like the death of all other hosts, after which readers have only this one.
+  // A network partition looks like the failure of all other hosts, after which readers have only this pooler.
+  // So it stays open for readers while it can serve them.
   const { servedReadersAtMs: servedAtMs } = view;
   return servedAtMs === null || isOver(servedAtMs, check.borneMs) ? closed("cut-off") : open("readers");
 }

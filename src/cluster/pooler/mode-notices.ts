@@ -1,4 +1,7 @@
-/** What people are told of the modes of pooling. The command line, the API and the warning have the same words. */
+/**
+ * The notices that explain the pool modes to users. The command line, the API and the warning share these
+ * texts.
+ */
 import type { Pool } from "./pooler.ts";
 import {
   isModeChosen,
@@ -12,7 +15,10 @@ import {
 export const DRIVERS_CURES =
   "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.";
 
-/** They prepare an unnamed statement in a round trip of its own, and the reset drops it. */
+/**
+ * These drivers prepare an unnamed statement in a separate round trip, and the reset after each transaction
+ * drops that statement.
+ */
 export const UNNAMED_STATEMENTS =
   "Go's lib/pq needs binary_parameters=yes, and pgx needs QueryExecModeExec (version 4: PreferSimpleProtocol).";
 
@@ -26,7 +32,7 @@ export const TRANSACTION_POOLING_BREAKS = [
   "The reset after each transaction can double the CPU time of a short read. 'guacamole pooler set --reset no' is safe if no client leaves anything in its session, and you run 'guacamole pooler reconnect' after migrations.",
 ].join(" ");
 
-/** The supervisor's `ModeChange` ends the clients. */
+/** What a move to each mode means for connected clients. The supervisor's `ModeChange` disconnects them. */
 const CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
   session:
     "Connected clients that have prepared statements are disconnected. From then on each client needs a server connection of its own, and is disconnected when the primary changes.",
@@ -36,9 +42,10 @@ const CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
 const NAMED_MAX = 10;
 
 /**
- * Whom a change of the section moves to another mode, and what transaction pooling breaks if the change chooses it. Empty: neither.
+ * Describes which roles a change of the spec's section `pooler` moves to another mode. If the change chooses
+ * transaction pooling, the result also says what that mode breaks. The result is empty if neither applies.
  *
- * @param pools of all hosts that have answered.
+ * @param pools the pools of all hosts that have answered.
  */
 export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools: readonly Pool[]): string[] {
   const named = [...new Set([...ownModesOf(before), ...ownModesOf(after)].map(([role]) => role))];
@@ -58,7 +65,7 @@ export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools:
   return isTaken() || named.some(isTaken) ? [...moves, TRANSACTION_POOLING_BREAKS] : moves;
 }
 
-/** Whether a notice is one of `describeModeChange`. */
+/** Checks whether a notice comes from `describeModeChange`. */
 export function isModeNotice(notice: string): boolean {
   return (
     notice === TRANSACTION_POOLING_BREAKS || POOL_MODES.some((mode) => notice.includes(CONSEQUENCES[mode]))

@@ -1,6 +1,7 @@
 /**
- * The cluster's rules for connections, as PgBouncer can enforce them. What it cannot match is left out of a rule that admits, and is taken
- * as "all" in a rule that refuses. So it admits nobody whom PostgreSQL would refuse from the same address.
+ * Translates the cluster's `pg_hba.conf` rules into rules that PgBouncer can enforce. Whatever PgBouncer
+ * cannot match is left out of a rule that admits, and is treated as "all" in a rule that rejects. So
+ * PgBouncer admits nobody whom PostgreSQL would reject from the same address.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { parseIpNetwork } from "../../base/ip-network.ts";
@@ -11,10 +12,13 @@ import { tokenOf } from "../hba/hba-text.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { ACCESS_FEATURE_LEVEL, type PooledRule, type PoolerRules } from "./pooler-access.ts";
 
-/** The CIDR ranges that the two keywords mean on the pooler's host. */
+/** The CIDR ranges that `samehost` and `samenet` mean on the pooler's host. */
 export type HostRanges = Readonly<Record<"samehost" | "samenet", readonly string[]>>;
 
-/** A client whose connection is not one of these never meets the rule: the pooler has no socket for clients, and no GSSAPI. */
+/**
+ * PgBouncer's connection type for each type of rule. A rule of another type matches no client of a pooler,
+ * because the pooler has no Unix socket for clients, and no GSSAPI.
+ */
 const TYPES: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
   host: "host",
   hostssl: "hostssl",
@@ -22,7 +26,10 @@ const TYPES: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
   hostnogssenc: "host",
 };
 
-/** PgBouncer logs in to the server with what it learns from the client's password, so `trust` asks for it too. */
+/**
+ * PgBouncer's method for each authentication method. PgBouncer logs in to the server with what it learns from
+ * the client's password, so even `trust` asks for the password.
+ */
 const METHODS: Readonly<Record<string, PooledRule["method"]>> = {
   "scram-sha-256": "scram-sha-256",
   md5: "md5",
@@ -32,13 +39,19 @@ const METHODS: Readonly<Record<string, PooledRule["method"]>> = {
 
 export interface Translation {
   readonly rules: readonly PooledRule[];
-  /** The names and the address that PgBouncer cannot match, as the rule has them. */
+  /** The names and the address that PgBouncer cannot match, as they are written in the rule. */
   readonly unmatched: readonly string[];
-  /** The proof that the rule asks for, if PgBouncer cannot check it. Then the rule refuses. */
+  /**
+   * The authentication method or option of the rule that PgBouncer cannot check, or null. If it is set, the
+   * translated rule rejects its clients.
+   */
   readonly unchecked: string | null;
 }
 
-/** The rules that a member's PostgreSQL has, without those that only ask powerful roles for their password: a pooler always asks for it. */
+/**
+ * Returns the rules of a member's PostgreSQL, without the rules that only ask privileged roles for their
+ * password. A pooler always asks for the password.
+ */
 export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole): readonly RuleInForce[] {
   const member = { role, name: memberName(state, id) };
   return rulesFor(accessInForce(state), member, state.powerfulRoles ?? null).filter(
@@ -46,15 +59,21 @@ export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole):
   );
 }
 
-/** Only that they are known matters where rules are judged for all hosts. */
+/**
+ * Placeholder ranges for evaluating rules for all hosts at once, where it matters only that the ranges are
+ * known.
+ */
 export const SOME_RANGES: HostRanges = { samehost: ["all"], samenet: ["all"] };
 
-/** Below that level some poolers cannot, and all are to admit the same clients. */
+/**
+ * Checks whether poolers match groups in rules. Below `ACCESS_FEATURE_LEVEL` some poolers cannot, and all
+ * poolers must admit the same clients.
+ */
 export function matchesGroups({ featureLevel }: Pick<ClusterState, "featureLevel">): boolean {
   return featureLevel >= ACCESS_FEATURE_LEVEL;
 }
 
-/** The rules of any pooler, as if the primary's host also served the readers. */
+/** Returns the rules of a typical pooler, as if the primary's host also served the readers. */
 export function rulesOfPoolers(state: ClusterState): PoolerRules {
   const id = state.reign?.primaryId;
   const rulesOf = (role: HbaRole) => {
@@ -72,15 +91,16 @@ export function rulesOfPoolers(state: ClusterState): PoolerRules {
 }
 
 /**
- * @param ranges null: they are not known.
- * @param hasGroups the rules may name groups, for `withMembers`.
+ * Translates a list of rules.
+ * @param ranges null if the host's address ranges are unknown.
+ * @param hasGroups true if the result may name groups, which `withMembers` then expands.
  */
 export function pooledRules(
   rules: readonly HbaRule[],
   ranges: HostRanges | null,
   hasGroups = false,
 ): readonly PooledRule[] {
-  // Who was left out of a rule that takes no MD5 hash must not get in with one by a later rule.
+  // A user who was left out of a SCRAM rule must not get in with an MD5 hash through a later rule.
   let isScramOwed = false;
   return rules.flatMap((rule) => {
     const { rules: pooled, unmatched } = translateRule(rule, ranges, hasGroups);
@@ -92,7 +112,7 @@ export function pooledRules(
   });
 }
 
-/** One rule by itself. */
+/** Translates one rule, without regard to the rules before it. */
 export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroups = false): Translation {
   const type = TYPES[rule.type];
   const inDatabases = rule.databases.filter((name) => name !== "replication");
@@ -128,13 +148,20 @@ export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroup
   };
 }
 
-/** PgBouncer can ask for a certificate or for a password, and only the password gets it into the server. */
+/**
+ * Returns the rule's method or option that PgBouncer cannot check, or null. PgBouncer can ask for either a
+ * certificate or a password, and only the password lets it log in to the server.
+ */
 function uncheckedProof({ method, options }: HbaRule): string | null {
   if (method === "reject") return null;
   if (METHODS[method] === undefined) return method;
   return options?.["clientcert"] === undefined ? null : "clientcert";
 }
 
+/**
+ * Splits the user or database names of a rule into those that PgBouncer can match and those that it cannot.
+ * In the result, `names` is null for "all".
+ */
 function namesOf(
   written: readonly string[],
   needsCatalog: (name: string) => boolean,
@@ -148,7 +175,10 @@ function namesOf(
   return { names: plain.map((name) => tokenOf(name).text), unmatched };
 }
 
-/** Null: they are not known. */
+/**
+ * Returns the CIDR ranges (or `all`) that a rule's address stands for. Returns null if they are unknown, as
+ * for a host name.
+ */
 function rangesOf(address: string, ranges: HostRanges | null): readonly string[] | null {
   if (address === "samehost" || address === "samenet") return ranges?.[address] ?? null;
   return address === "all" || parseIpNetwork(address).ok ? [address] : null;

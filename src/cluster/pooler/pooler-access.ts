@@ -1,27 +1,36 @@
-/** Who gets through a pooler, and how the pooler itself logs in (`roadmap/0016-threat-model.md`). */
+/**
+ * The types that say which clients a pooler admits, and how the pooler itself logs in to PostgreSQL
+ * (`roadmap/0016-threat-model.md`).
+ */
 import type { ClusterState } from "../state.ts";
 
-/** The role that asks PostgreSQL for the clients' password hashes. */
+/** The role with which a pooler asks PostgreSQL for its clients' password hashes. */
 export const POOLER_ROLE = "guacamole_pooler";
 
-/** Where it asks. In any other database the owner could replace the function, and the pooler's sessions would be in somebody's way. */
+/**
+ * The database in which a pooler looks up password hashes. In any other database the owner could replace the
+ * lookup function, and the pooler's sessions would get in the users' way.
+ */
 export const POOLER_DATABASE = "guacamole_pooler";
 
-/** A rule of which PgBouncer understands every part. Names are plain text. */
+/** A `pg_hba.conf` rule of which PgBouncer understands every part. Its names are literal text. */
 export interface PooledRule {
   readonly type: (typeof POOLED_TYPES)[number];
-  /** Null: all. */
+  /** Null means all databases. */
   readonly databases: readonly string[] | null;
-  /** It is also for the database that is called like the role. */
+  /** If set, the rule also applies to the database with the same name as the role (`sameuser`). */
   readonly isSameUser?: true;
-  /** Null: all. */
+  /** Null means all users. */
   readonly users: readonly string[] | null;
-  /** It is also for the members of these, and for each database that is called like a group of the role. Only in `byGroups`. */
+  /**
+   * The rule also applies to the members of these groups. With `isSameRole`, it also applies to each database
+   * with the same name as one of the role's groups. Both fields occur only in `byGroups`.
+   */
   readonly groups?: readonly string[];
   readonly isSameRole?: true;
-  /** `all`, or a CIDR range. */
+  /** Either `all` or a CIDR range. */
   readonly address: string;
-  /** `md5` takes either kind of stored password. */
+  /** The method `md5` accepts both MD5 and SCRAM password hashes. */
   readonly method: (typeof POOLED_METHODS)[number];
 }
 
@@ -30,35 +39,56 @@ export const POOLED_METHODS = ["scram-sha-256", "md5", "reject"] as const;
 
 export type PoolerRules = Pick<PoolerAccess, "primaryRules" | "standbyRules">;
 
-/** From this level on poolers match groups, and verify servers that show the owner's certificates. */
+/**
+ * The feature level from which poolers match groups, and verify servers that present the owner's
+ * certificates.
+ */
 export const ACCESS_FEATURE_LEVEL = 7;
 
 export interface PoolerAccess {
-  /** These three are `POOLER_ROLE`'s. The certificate is shown on every connection to a server. */
+  /**
+   * The password, the certificate and the private key are those of `POOLER_ROLE`. The certificate is
+   * presented on every connection to a server.
+   */
   readonly password: string;
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** Servers and their names are verified by these CAs. Null: that would fail for one of them (`server-trust.ts`). */
+  /**
+   * The CAs against which servers and their host names are verified. Null if that verification would fail for
+   * one of the servers (`server-trust.ts`).
+   */
   readonly caPem: string | null;
-  /** Instead, they are verified by these without their names. Absent: not at all. */
+  /**
+   * If `caPem` is null, the CAs against which servers are verified without their host names. If this is
+   * absent too, servers are not verified at all.
+   */
   readonly namelessCaPem?: string;
-  /** Changes with the certificates that this host's PostgreSQL shows and trusts. The pooler uses the same files. */
+  /**
+   * A hash that changes with the certificates that this host's PostgreSQL presents and trusts. The pooler
+   * uses the same files.
+   */
   readonly shownId: string;
-  /** This host's PostgreSQL takes nothing older. Absent: it takes TLS 1.2. */
+  /** Set if this host's PostgreSQL accepts only TLS 1.3. If absent, it accepts TLS 1.2. */
   readonly needsTls13?: true;
-  /** Those of the two servers that it leads to. */
+  /** The rules for each of the two servers to which the pooler routes clients. */
   readonly primaryRules: readonly PooledRule[];
   readonly standbyRules: readonly PooledRule[];
-  /** In place of those two, which are stricter, for a supervisor that reads groups (`group-members.ts`). Absent: no rule has one. */
+  /**
+   * Rules that still name groups. A supervisor that can expand groups (`group-members.ts`) uses them instead
+   * of `primaryRules` and `standbyRules`, which are stricter. Absent if no rule has a group.
+   */
   readonly byGroups?: PoolerRules;
 }
 
-/** Then every PostgreSQL has the poolers' role and rules. */
+/** Checks whether any member has a pooler. If so, every PostgreSQL has the poolers' role and rules. */
 export function hasPoolers({ members }: Pick<ClusterState, "members">): boolean {
   return members.some(({ hasPooler }) => hasPooler === true);
 }
 
-/** A site that follows cannot make the role itself. */
+/**
+ * Checks whether this site or the linked site has poolers. A standby cluster cannot create the poolers' role
+ * itself, so the primary site creates it.
+ */
 export function needsPoolerRole(state: Pick<ClusterState, "members" | "link">): boolean {
   return hasPoolers(state) || state.link?.other?.hasPoolers === true;
 }

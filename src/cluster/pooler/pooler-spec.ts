@@ -1,37 +1,58 @@
-/** The spec's section `pooler`: how every host's PgBouncer pools (`roadmap/0023-pooler.md`). */
+/**
+ * The spec's section `pooler`, which configures pooling for the PgBouncer of every host
+ * (`roadmap/0023-pooler.md`).
+ */
 import type { DeclaredSpec } from "../roles/declared.ts";
 import { loginName } from "../roles/login-pair.ts";
 
 export const POOL_MODES = ["transaction", "session"] as const;
-/** For how long a client keeps a server connection. */
+/** Whether a client keeps its server connection for one transaction or for its whole session. */
 export type PoolMode = (typeof POOL_MODES)[number];
 
-/** The settings of one role. At least one field is there. */
+/** The pooler settings of one role. At least one field is set. */
 export interface PooledRole {
-  /** Absent: the cluster's. Only a name that fits `WRITABLE_NAME` has one. */
+  /**
+   * If absent, the role has the cluster's mode. Only a role whose name matches `WRITABLE_NAME` can have a
+   * mode.
+   */
   readonly mode?: PoolMode;
-  /** It may log in through the poolers although it is powerful. */
+  /** If set, the role may log in through the poolers although it is privileged. */
   readonly admit?: true;
 }
 
 export interface PoolerSpec {
-  /** Of the roles that have none of their own. */
+  /** The mode of the roles that have no mode of their own. */
   readonly mode: PoolMode;
-  /** Somebody has chosen `transaction`, which is otherwise only the default. Never beside `session`, which is always a choice. */
+  /**
+   * Set if somebody has explicitly chosen `transaction`, which is otherwise only the default. It is never set
+   * with `session`, which is always a choice.
+   */
   readonly isChosen?: true;
-  /** By name. Never empty. */
+  /** The settings of single roles, by role name. The record is never empty. */
   readonly roles?: Readonly<Record<string, PooledRole>>;
-  /** Server connections of one host, for each pair of database name and role with transaction pooling. */
+  /**
+   * The most server connections that one host opens for each pair of database name and role with transaction
+   * pooling.
+   */
   readonly poolSize: number;
-  /** Connections of a server that the poolers leave to direct clients and members. Absent: as `budgetOf` says. */
+  /**
+   * The connections of a server that the poolers leave to direct clients and members. If absent, the default
+   * of `budgetOf` applies.
+   */
   readonly reserve?: number;
-  /** Client connections of one host. */
+  /** The most client connections that one host's pooler accepts. */
   readonly maxClients: number;
-  /** How long a planned change waits for running transactions, while new ones are held. */
+  /** How long a planned change waits for running transactions, while new transactions are held. */
   readonly pauseTimeoutMs: number;
-  /** In transaction mode a server connection is reset after each transaction. Absent: as `resetsByDefault` says. */
+  /**
+   * Whether a server connection is reset after each transaction in transaction mode. If absent,
+   * `resetsByDefault` decides.
+   */
   readonly reset?: boolean;
-  /** `NAME_ro` is refused while no standby serves. Absent: it leads to the primary then. */
+  /**
+   * If set, the database name `NAME_ro` is refused while no standby can serve it. If absent, that name then
+   * leads to the primary.
+   */
   readonly readFallback?: "none";
 }
 
@@ -42,36 +63,45 @@ export const DEFAULT_POOLER: PoolerSpec = {
   pauseTimeoutMs: 2_000,
 };
 
-/** Any member can become primary, so each must know the pooler's role and rules. */
+/**
+ * The feature level from which poolers run. Any member can become primary, so each member must know the
+ * pooler's role and rules.
+ */
 export const POOLER_FEATURE_LEVEL = 6;
 
-/** From this level on the section has `isChosen`, `roles` and `reserve`. */
+/** The feature level from which the section has `isChosen`, `roles` and `reserve`. */
 export const CHOICE_FEATURE_LEVEL = 7;
 
 export const PAUSE_TIMEOUT_MS_MAX = 30_000;
 
-/** The section, or its defaults. */
+/** Returns the spec's section `pooler`, or the defaults if the spec has no such section. */
 export function poolerOf(spec: { readonly pooler?: PoolerSpec }): PoolerSpec {
   return spec.pooler ?? DEFAULT_POOLER;
 }
 
-/** The role's own settings. A role may be called like a property of every object. */
+/**
+ * Returns the settings that are specific to a role. `Object.hasOwn` is needed because a role may have the
+ * name of an inherited property, such as `constructor`.
+ */
 export function pooledRoleOf({ roles = {} }: PoolerSpec, role: string): PooledRole {
   return (Object.hasOwn(roles, role) ? roles[role] : undefined) ?? {};
 }
 
-/** The mode in which the role's clients are pooled. */
+/** Returns the mode in which the role's clients are pooled. */
 export function modeOf(spec: PoolerSpec, role: string): PoolMode {
   return pooledRoleOf(spec, role).mode ?? spec.mode;
 }
 
-/** Whether somebody has chosen the cluster's mode or, with `role`, the mode which that role has. */
+/**
+ * Checks whether somebody has explicitly chosen the cluster's mode or, if `role` is given, the mode that this
+ * role has.
+ */
 export function isModeChosen(spec: PoolerSpec, role?: string): boolean {
   if (role !== undefined && pooledRoleOf(spec, role).mode !== undefined) return true;
   return spec.mode === "session" || spec.isChosen === true;
 }
 
-/** The roles with a mode of their own, by name. */
+/** Returns the roles that have a mode of their own, sorted by name. */
 export function ownModesOf({ roles = {} }: PoolerSpec): readonly (readonly [role: string, mode: PoolMode])[] {
   return Object.keys(roles)
     .sort()
@@ -80,7 +110,10 @@ export function ownModesOf({ roles = {} }: PoolerSpec): readonly (readonly [role
 
 type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSpec };
 
-/** The section by the names under which clients log in: the two logins of a role whose password is rotated have that role's mode. */
+/**
+ * Returns the section keyed by the names under which clients log in. The two logins of a role with password
+ * rotation inherit that role's mode.
+ */
 export function byLoginOf(spec: PooledSpec): PoolerSpec {
   const pooler = poolerOf(spec);
   const inherited = ownModesOf(pooler)
@@ -96,7 +129,10 @@ export function byLoginOf(spec: PooledSpec): PoolerSpec {
     : { ...pooler, roles: { ...pooler.roles, ...Object.fromEntries(inherited) } };
 }
 
-/** The section as supervisors are told it, and report it back. A choice alone changes no pooler, and older supervisors would drop it. */
+/**
+ * Returns the section as it is sent to supervisors, and as they report it back. `isChosen` is left out,
+ * because it changes no pooler, and older supervisors would drop it.
+ */
 export function poolingOf(spec: PooledSpec): PoolerSpec {
   const { isChosen, ...pooling } = byLoginOf(spec);
   return pooling;

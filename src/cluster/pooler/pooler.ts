@@ -1,4 +1,7 @@
-/** What a member wants of its host's PgBouncer, and what the supervisor reports of it (`roadmap/0023-pooler.md`). */
+/**
+ * The settings that a member requests for its host's PgBouncer, and what the supervisor reports about that
+ * PgBouncer (`roadmap/0023-pooler.md`).
+ */
 
 import type { Upstream } from "../managed-settings.ts";
 import type { BudgetUse } from "./budget.ts";
@@ -7,35 +10,38 @@ import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 import type { TurnedAway } from "./refusals.ts";
 
-/** A database's name with this ending leads to a standby. */
+/** A database name with this suffix is routed to a standby. */
 export const READ_SUFFIX = "_ro";
 
-/** The names that PgBouncer's file can have a line for. JavaScript and PostgreSQL read it alike. */
+/**
+ * The pattern of the names for which PgBouncer's configuration file can have a line. It means the same in
+ * JavaScript and in PostgreSQL.
+ */
 export const WRITABLE_NAME = "^[A-Za-z0-9_.-]{1,63}$";
 
-/** `[pooler]` of the host's file. */
+/** The section `[pooler]` of the host's configuration file. */
 export interface PoolerHost {
-  /** Null: `pgbouncer` is looked for. */
+  /** The path of PgBouncer's executable. If null, `pgbouncer` is searched for. */
   readonly program: string | null;
   readonly listen: { readonly host: string; readonly port: number };
-  /** host:port, for clients. */
+  /** The `host:port` to which clients connect. */
   readonly advertise: string;
 }
 
-/** A member's PostgreSQL. */
+/** A member's PostgreSQL, to which a pooler can route clients. */
 export interface PooledServer extends Upstream {
   readonly member: string;
 }
 
-/** One of the primary's. */
+/** A database of the primary. */
 export interface PooledDatabase {
   readonly name: string;
   readonly oid: number;
-  /** It allows connections. A closed one keeps its name. */
+  /** True if the database allows connections. A database that does not still occupies its name. */
   readonly isOpen: boolean;
 }
 
-/** The poolers that pass requests to cancel a query on to each other, by PgBouncer's `peer_id`. */
+/** The poolers that forward query cancellations to each other, identified by PgBouncer's `peer_id`. */
 export interface PoolerPeers {
   readonly ownId: number;
   readonly others: readonly { readonly id: number; readonly host: string; readonly port: number }[];
@@ -44,47 +50,77 @@ export interface PoolerPeers {
 export interface PoolerSettings {
   readonly host: PoolerHost;
   readonly spec: PoolerSpec;
-  /** Server connections are reset after each transaction. Absent: they are not, as in release 0.4.0. */
+  /**
+   * If set, server connections are reset after each transaction. If absent, they are not reset, as in release
+   * 0.4.0.
+   */
   readonly resets?: true;
   readonly primary: PooledServer;
-  /** For readers. It is the primary while no standby can serve them. */
+  /** The server for readers. It is the primary while no standby can serve them. */
   readonly standby: PooledServer;
-  /** The cluster follows a primary elsewhere, so `primary` is a standby too. Absent: it does not. */
+  /** Set in a standby cluster, where `primary` is a standby too. */
   readonly isReadOnly?: true;
-  /** Every member sets `FENCE_MARK` when it is cut off. Absent: any read-only default may be a fence. */
+  /**
+   * Set if every member sets the parameter `FENCE_MARK` when it is cut off as primary. If absent, any
+   * read-only default may mean that the primary is fenced.
+   */
   readonly marksFence?: true;
-  /** DNS fails, so PgBouncer is given the servers' `addresses`, and cannot verify their names. Absent: it looks the names up. */
+  /**
+   * Set while DNS fails. PgBouncer is then given the servers' `addresses`, and cannot verify their host
+   * names. If absent, PgBouncer resolves the names.
+   */
   readonly avoidsNames?: true;
-  /** A silence of a server for so long ends no client. Absent: an older release. */
+  /**
+   * The heartbeat timeout. No client is disconnected because a server is unresponsive for up to this time.
+   * Absent if the member runs an older release.
+   */
   readonly patienceMs?: number;
-  /** Where a supervisor without its member looks for the primary. */
+  /** The servers among which the supervisor searches for the primary while its member is down. */
   readonly servers: readonly PooledServer[];
-  /** Absent: an older release. */
+  /** Absent if the member runs an older release. */
   readonly peers?: PoolerPeers;
   readonly access: PoolerAccess;
-  /** Of the rules that `access` follows. Null: the default ones. */
+  /** The revision of the `pg_hba.conf` rules from which `access` is derived. Null for the default rules. */
   readonly rulesRevision: number | null;
-  /** Of the cluster's settings, for which those rules hold. Absent: an older release. */
+  /**
+   * The generation of the spec for which the rules in `access` are valid. Absent if the member runs an older
+   * release.
+   */
   readonly generation?: number;
-  /** Whose rules they are. Absent: an older release. */
+  /** The cluster to which the rules in `access` belong. Absent if the member runs an older release. */
   readonly clusterId?: string;
-  /** Another one follows it in the connection string. Absent: none does. */
+  /** Set if another pooler follows this pooler in the connection string. */
   readonly hasLaterPooler?: true;
-  /** Each other pooler has said that it has had no reader. Absent: one may have. */
+  /**
+   * Set if every other pooler has reported that it has had no reader. If absent, another pooler may have had
+   * readers.
+   */
   readonly othersHaveNoReaders?: true;
 }
 
-/** New transactions wait. The supervisor ends it `ms` after it first heard of `id`, whatever it is told later. */
+/**
+ * A pause, during which new transactions wait. The supervisor ends the pause `ms` after it first received
+ * this `id`, whatever later requests say.
+ */
 export interface PoolerPause {
   readonly id: string;
   readonly ms: number;
-  /** The primary still serves, so there is time to let logins to it end. Absent: it is gone. */
+  /**
+   * Set if the primary still serves, so that there is time to let running logins to it finish. If absent, the
+   * primary is gone.
+   */
   readonly isPlanned?: true;
 }
 
 /**
- * `serving`: a query through it has reached a primary that is not read-only. `paused`: clients wait for a primary. `failing`: it runs, and that has not worked for some seconds.
- * `read-only`: the same query has reached a standby of a cluster that follows. `closed`: it does not listen, so that clients go to another. `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
+ * The state of a pooler:
+ * - `serving`: a test query through the pooler has reached a primary that is not read-only.
+ * - `read-only`: the test query has reached a standby of a standby cluster.
+ * - `paused`: clients wait for a primary.
+ * - `failing`: PgBouncer runs, but the test query has failed for some seconds.
+ * - `closed`: the pooler does not listen, so that clients go to another pooler.
+ * - `down`: PgBouncer does not run.
+ * - `unknown`: the supervisor has not reported yet, or not for some seconds.
  */
 export type PoolerState =
   | "starting"
@@ -96,36 +132,56 @@ export type PoolerState =
   | "down"
   | "unknown";
 
-/** Part of a member's status. */
+/** The pooler's part of a member's status. */
 export interface PoolerStatus {
   readonly state: PoolerState;
-  /** host:port */
+  /** The pooler's `host:port`. */
   readonly address: string;
-  /** Why it is `failing`, `closed` or `down`, with the way out; or why it runs with older settings. Absent: nothing is wrong. */
+  /**
+   * Why the pooler is `failing`, `closed` or `down`, with the remedy, or why it runs with older settings.
+   * Absent if nothing is wrong.
+   */
   readonly problem?: string;
-  /** Absent: it is not `closed`. */
+  /** Why the port is closed. Absent unless the state is `closed`. */
   readonly closedFor?: ClosedFor;
-  /** The last query through it has failed, though its state may not say so yet. Absent: it has not. */
+  /** Set if the last test query through the pooler has failed, even if `state` does not show that yet. */
   readonly hasFailed?: true;
-  /** No client has asked it for a readers' name. Absent: one has, or that is not known. */
+  /**
+   * Set if no client has asked the pooler for a database name with `READ_SUFFIX`. If absent, a client has
+   * done so, or that is unknown.
+   */
   readonly hasNoReaders?: true;
-  /** PgBouncer's. Absent: not known. */
+  /** PgBouncer's version. Absent if it is unknown. */
   readonly version?: string;
-  /** The members that it leads to, as PgBouncer shows it. Absent: not known. */
+  /**
+   * The members to which the pooler routes writers and readers, as PgBouncer shows them. Absent if they are
+   * unknown.
+   */
   readonly primary?: string;
   readonly standby?: string;
-  /** What it pools by, once PgBouncer has shown that it read the files. */
+  /** The pooling settings in effect, once PgBouncer has shown that it has read its files. */
   readonly spec?: PoolerSpec;
-  /** The same for the rules. */
+  /**
+   * The revision of the `pg_hba.conf` rules in effect, once PgBouncer has shown that it has read its files.
+   */
   readonly rulesRevision?: number | null;
-  /** The same for the servers' CAs (`trustIdOf`). Absent: not known, or an older release. */
+  /**
+   * The hash of the server CAs that PgBouncer has read (`trustIdOf`). Absent if it is unknown, or the host
+   * runs an older release.
+   */
   readonly trustId?: string;
-  /** Absent: none, or an older release. */
+  /**
+   * The roles whose clients the pooler has refused recently. Absent if there are no such roles, or the host
+   * runs an older release.
+   */
   readonly turnedAway?: readonly TurnedAway[];
-  /** Connected clients, and those of them that wait for a server connection. */
+  /** The number of connected clients. `waiting` is the number of those that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;
-  /** Absent: it has not counted the primary's connections, or an older release. */
+  /**
+   * The use of the connection budget. Absent if the pooler has not counted the primary's connections, or the
+   * host runs an older release.
+   */
   readonly budget?: BudgetUse;
 }
 
@@ -141,29 +197,41 @@ export interface Pool {
 }
 
 export interface PoolerReport extends Omit<PoolerStatus, "address"> {
-  /** Names the settings that it was told last. Null: this supervisor was told none. */
+  /**
+   * The id of the settings that the supervisor received last. Null if this supervisor has received no
+   * settings.
+   */
   readonly settingsId: string | null;
-  /** The first `POOLS_MAX` of the applications' pools. */
+  /** The first `POOLS_MAX` pools of applications. */
   readonly pools: readonly Pool[];
-  /** Since the supervisor started: pauses, those that its own clock had to end, and unwanted ends of PgBouncer. */
+  /**
+   * Counters since the supervisor started: the pauses, the pauses that the supervisor's own timer had to end,
+   * and the unexpected exits of PgBouncer.
+   */
   readonly counts: { readonly pauses: number; readonly expiredPauses: number; readonly crashes: number };
 }
 
 export const POOLS_MAX = 200;
 
-/** Without a primary for so long, clients are better served by errors, and readers by their standby. */
+/**
+ * The longest wait for a primary. After this time clients are better served by errors, and readers by their
+ * standby.
+ */
 export const PAUSE_MS_MAX = 30_000;
 
-/** How long a pooler may take to pause, or to send its readers elsewhere, however little time transactions get. */
+/**
+ * How long a pooler may take to pause, or to send its readers to another server, however short the timeout
+ * for transactions is.
+ */
 export const LEAVE_MS_MIN = 2_000;
 
 /** A transaction that runs through a pooler. */
 export interface PooledTransaction {
-  /** Of its PostgreSQL process. */
+  /** The process id of the transaction's PostgreSQL backend. */
   readonly pid: number;
   readonly role: string;
   readonly database: string;
-  /** The client's address, and its `application_name`. Empty: not known. */
+  /** The client's address, and in `application` its `application_name`. Each is empty if it is unknown. */
   readonly client: string;
   readonly application: string;
 }

@@ -1,6 +1,6 @@
 /**
- * Which roles a pooler refuses, and why. The login function is made of this table (`login-function.ts`), and commands judge a change by it
- * before the change is made.
+ * The table of which roles a pooler refuses, and why. The SQL login function is generated from this table
+ * (`login-function.ts`), and commands evaluate a change against the same table before they make it.
  */
 import type { ObservedRole } from "../roles/catalog.ts";
 import {
@@ -13,31 +13,41 @@ import {
 import { loginName } from "../roles/login-pair.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
-/** A role that exists. */
+/** The attributes of an existing role that decide whether a pooler refuses it. */
 export interface JudgedRole
   extends Pick<ObservedRole, "login" | "connectionLimit" | "password" | "validUntil"> {
   readonly name: string;
   readonly isPowerful: boolean;
-  /** `former`: the admission was for an earlier role of this name. */
+  /**
+   * Whether an admin has admitted the role to the poolers. `own` means that the admission is for this role,
+   * and `former` that it was for an earlier role of the same name.
+   */
   readonly admission: "none" | "own" | "former";
 }
 
 interface Ground {
-  /** `asked` is the role's row of `pg_authid`, and `admitted` the oid that an admission of its name is for. */
+  /**
+   * The condition in SQL. In it, `asked` is the role's row of `pg_authid`, and `admitted` is the OID of the
+   * role for which this name was admitted.
+   */
   readonly sql: string;
-  /** @param now as in `validUntil`. */
+  /** The same condition in TypeScript. @param now the current time, in the format of `validUntil`. */
   readonly holds: (role: JudgedRole, now: string) => boolean;
-  /** Continues "because". */
+  /** The reason, as a clause that follows the word "because". */
   readonly because: string;
-  /** @param role as a shell takes it. */
+  /** Returns the remedy. @param role the role's name, quoted for a shell. */
   readonly wayOut: (role: string) => string;
-  /** Connected clients stay, as on PostgreSQL's own port. The pooler knows their password already. */
+  /**
+   * If set, connected clients stay connected, as they would on PostgreSQL's own port. The pooler already
+   * knows their password.
+   */
   readonly keepsClients?: true;
 }
 
 const OWN_PREFIX = "guacamole_";
 const DIRECTLY = "connect directly to PostgreSQL's port";
 
+/** The SQL condition that the role `asked` is privileged, by itself or through a group. */
 const IS_POWERFUL = `EXISTS (
       WITH RECURSIVE held(id) AS (
         SELECT asked.oid UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN held ON member = id)
@@ -45,7 +55,10 @@ const IS_POWERFUL = `EXISTS (
       WHERE ${POWERS.map((power) => `rol${power === "superuser" ? "super" : power}`).join(" OR ")}
         OR rolname IN (${[...POWERFUL_ROLES].map((name) => `'${name}'`).join(", ")}))`;
 
-/** The first that holds is the reason, so those that keep clients come last. */
+/**
+ * The reasons for refusing a role. The first one that applies is reported, so the reasons that leave clients
+ * connected come last.
+ */
 export const GROUNDS = {
   missing: {
     sql: "asked.oid IS NULL",
@@ -102,19 +115,28 @@ export const GROUNDS = {
 
 export type Refusal = keyof typeof GROUNDS;
 
-/** Null: it comes. @param role null: there is none of that name. */
+/**
+ * Returns why a pooler refuses the role, or null if the role may log in.
+ * @param role null if no role of that name exists.
+ */
 export function refusalOf(role: JudgedRole | null, now: string): Refusal | null {
   if (role === null) return "missing";
   return (Object.keys(GROUNDS) as Refusal[]).find((each) => GROUNDS[each].holds(role, now)) ?? null;
 }
 
-/** The function of another release may give a reason that is not known here, or none. */
+/**
+ * Returns the texts for a reason of refusal. The login function of another release may give an unknown reason
+ * or no reason, which gets a general text.
+ */
 export function groundOf(refusal: string): Omit<Ground, "sql" | "holds"> {
   if (Object.hasOwn(GROUNDS, refusal)) return GROUNDS[refusal as Refusal];
   return { because: "it is locked or privileged", wayOut: () => DIRECTLY };
 }
 
-/** The names that may come although they are powerful. A role whose password is rotated comes by its two logins. */
+/**
+ * Returns the names that may log in although they are privileged. A role with password rotation logs in under
+ * its two login names, so those are included.
+ */
 export function admittedNames(spec: {
   readonly pooler?: PoolerSpec;
   readonly declared?: DeclaredSpec;
@@ -128,42 +150,49 @@ export function admittedNames(spec: {
     .sort();
 }
 
-/** How a role stands with the poolers. */
+/** Whether the poolers admit a role, and what the role's access depends on. */
 export interface Standing {
   readonly refusal: Refusal | null;
   readonly isPowerful: boolean;
-  /** As in `pg_authid`. It never leaves the members. */
+  /** The password hash, as in `pg_authid`. It never leaves the members. */
   readonly password: string | null;
-  /** The roles that it is a member of, directly or not. */
+  /** The roles of which this role is a direct or indirect member. */
   readonly groups: readonly string[];
-  /** Those of the question's `used` on which it has no `CONNECT`. */
+  /** The database names in `RolesQuestion.used` on which the role has no `CONNECT` privilege. */
   readonly closed: readonly string[];
 }
 
-/** A role whose clients a pooler has turned away lately. */
+/** A role whose clients a pooler has refused recently. */
 export interface TurnedAway {
   readonly role: string;
-  /** A `Refusal`, or `PASSWORD_CHANGED`. */
+  /** Either a `Refusal` or `PASSWORD_CHANGED`. */
   readonly why: string;
 }
 
 export const PASSWORD_CHANGED = "password-changed";
 
-/** A role is reported for so long after its last client or attempt, unless it may come again before. */
+/**
+ * How long a refused role is reported after its last client or login attempt, unless it is admitted again
+ * earlier.
+ */
 export const TURNED_AWAY_MS = 600_000;
 
-/** Roles, and a change that is not made yet. */
+/** The roles to evaluate, and a planned change to evaluate them against. */
 export interface RolesQuestion {
   readonly names: readonly string[];
-  /** Absent: no declaration changes. */
+  /** The planned changes of declared roles and databases. If absent, no declaration changes. */
   readonly roles?: DeclaredChanges["roles"];
   readonly databases?: DeclaredChanges["databases"];
-  /** The names that clients ask for, also those of readers. Absent: none. */
+  /**
+   * The database names that clients ask for, including names with the readers' suffix. If absent, no name is
+   * checked.
+   */
   readonly used?: readonly string[];
-  /** `admittedNames` after the change. Absent: as on the server. */
+  /** The `admittedNames` after the change. If absent, the admissions stay as they are on the server. */
   readonly admitted?: readonly string[];
 }
 
+/** A role's access to the poolers before (`now`) and after a planned change. */
 export interface JudgedChange {
   readonly name: string;
   readonly now: Standing;

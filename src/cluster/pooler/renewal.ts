@@ -1,20 +1,29 @@
-/** Decides which of a pooler's server connections have outlived what they were made for (`roadmap/0023-pooler.md`). */
+/**
+ * Decides which of a pooler's server connections must be renewed, because their role, database or settings
+ * have changed, or because they have no clients any more (`roadmap/0023-pooler.md`).
+ */
 import type { Pool } from "./pooler.ts";
 
-/** Something that a session takes from the server at its login, and keeps. */
+/** A value that a session takes from the server at login, and keeps until it disconnects. */
 export interface SessionFact {
-  /** `identity`: the oid behind a name. `settings`: a hash of them. */
+  /**
+   * `identity` is the OID behind a role's or database's name. `settings` is a hash of the session's default
+   * settings.
+   */
   readonly kind: "identity" | "settings";
-  /** Empty: it holds for all. */
+  /** An empty `role` or `database` means that the fact applies to all roles or to all databases. */
   readonly role: string;
   readonly database: string;
   readonly value: string;
 }
 
-/** A pool's role, and the database that its name leads to. */
+/** A pool's role, and the database to which the pool's name leads. */
 export type Login = Pick<SessionFact, "role" | "database">;
 
-/** The logins for which a new session may differ from an earlier one. Between two looks, even a new name may have meant two roles. */
+/**
+ * Returns the logins for which a new session may differ from an earlier session. New facts are included,
+ * because between two checks even a new name may have meant two different roles.
+ */
 export function changedLogins(
   before: readonly SessionFact[],
   after: readonly SessionFact[],
@@ -27,24 +36,25 @@ export function changedLogins(
   ];
 }
 
-/** Whether a login is one of these, where an empty name stands for all. */
+/** Checks whether a login is in the list. An empty name in the list matches every name. */
 export function isAmong(logins: readonly Login[], { role, database }: Login): boolean {
   return logins.some((each) => ["", role].includes(each.role) && ["", database].includes(each.database));
 }
 
-/** Idle ones count. */
+/** Checks whether a pool has clients, including idle ones. */
 export function hasClients({ activeClients, waitingClients }: Pool): boolean {
   return activeClients + waitingClients > 0;
 }
 
-/** Connections to a server, busy or idle. */
+/** Checks whether a pool has server connections, busy or idle. */
 export function hasServers({ activeServers, idleServers }: Pool): boolean {
   return activeServers + idleServers > 0;
 }
 
 /**
- * The names that have no client of any role, and are still to be renewed. Until then PgBouncer greets a client without a login to the
- * server, and answers its first query with the error of the pool's last login, however old.
+ * Returns the database names that have no client of any role, and have not been renewed yet. Until the
+ * renewal, PgBouncer accepts a client without logging in to the server, and answers its first query with the
+ * error of the pool's last login, however old that error is.
  *
  * @param served the names that have had server connections since their last renewal.
  */
@@ -55,13 +65,20 @@ export function desertedNames(pools: readonly Pool[], served: ReadonlySet<string
   return [...open].filter((name) => !used.has(name));
 }
 
-/** By name: since when PgBouncer's count of its uses has stood still. */
+/** For each database name, PgBouncer's usage count, and since when that count has not changed. */
 export type Rests = ReadonlyMap<string, { readonly uses: string; readonly sinceMs: number }>;
 
-/** With a look each second that is 2 to 3 s after the last client. PostgreSQL waits 5 s for the sessions of a database that it drops. */
+/**
+ * How long a database name must be unused before its server connections are closed. With one check each
+ * second, that happens 2 to 3 s after the last client. `DROP DATABASE` waits 5 s for the database's sessions.
+ */
 const UNUSED_MS = 1_500;
 
-/** @param uses of the `desertedNames`. They tell of clients that came and left between two looks. */
+/**
+ * Finds the database names that have been unused for `UNUSED_MS`.
+ * @param uses PgBouncer's usage counts of the `desertedNames`. They reveal clients that came and left between
+ * two checks.
+ */
 export function findUnused(
   before: Rests,
   uses: ReadonlyMap<string, string>,
@@ -75,16 +92,16 @@ export function findUnused(
   return { rests: new Map(rests), unused };
 }
 
-/** What came of ending some connections. */
+/** The result of closing some connections. */
 export interface Ended {
-  /** Those that are gone. */
+  /** The number of connections that are gone. */
   readonly ended: number;
-  /** Those that are still there. */
+  /** The number of connections that still exist. */
   readonly left: number;
 }
 
-/** Of a pooler that does not run. */
+/** The result for a pooler that does not run. */
 export const NONE_ENDED: Ended = { ended: 0, left: 0 };
 
-/** How long a host waits for connections to end before it counts them. */
+/** How long a host waits for connections to close before it counts them. */
 export const ENDING_MS_MAX = 4_000;

@@ -1,6 +1,7 @@
 /**
- * Release 0.4.0 has no reset between transactions, and applications have come to rely on that: they `SET search_path` after they connect, or
- * their driver prepares an unnamed statement in a round trip of its own. So an upgrade does not turn it on.
+ * Decides whether poolers reset server connections between transactions. Release 0.4.0 has no such reset, and
+ * applications have come to rely on that: they `SET search_path` after they connect, or their driver prepares
+ * an unnamed statement in a separate round trip. So an upgrade does not turn the reset on.
  */
 import type { ClusterState } from "../state.ts";
 import { hasPoolers } from "./pooler-access.ts";
@@ -11,19 +12,20 @@ export type PooledCluster = Pick<ClusterState, "spec" | "featureLevel" | "pooled
 export const RESET_IS_OFF =
   "The reset between transactions is off, so a client's SET, role and temporary tables can reach the next client. If no application relies on a SET that outlasts its transaction, run 'guacamole pooler set --reset yes'.";
 
-/** Where the spec does not say. */
+/** Checks whether the reset is on if the spec does not set `reset`. */
 export function resetsByDefault({ featureLevel, pooledWithoutReset }: PooledCluster): boolean {
   return featureLevel >= CHOICE_FEATURE_LEVEL && pooledWithoutReset !== true;
 }
 
-/** Whether server connections are reset after each transaction. */
+/** Checks whether server connections are reset after each transaction. */
 export function resets(state: PooledCluster): boolean {
   return poolerOf(state.spec).reset ?? resetsByDefault(state);
 }
 
 /**
- * What the state has to remember when its feature level rises to `level`. The present mode does not count: session pooling may be a step
- * of some hours, which `spec rollback` or an old file undoes.
+ * Returns the field that keeps the reset off when a cluster with poolers rises to the feature level `level`.
+ * The current pool mode is ignored, because session pooling may be a measure for some hours, which `guacamole
+ * spec rollback` or an old spec file undoes.
  */
 export function keptReset(state: ClusterState, level: number): Pick<ClusterState, "pooledWithoutReset"> {
   const isCrossed = state.featureLevel < CHOICE_FEATURE_LEVEL && level >= CHOICE_FEATURE_LEVEL;

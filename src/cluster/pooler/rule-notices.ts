@@ -1,4 +1,7 @@
-/** Where a pooler turns clients away whom the rules admit: it cannot enforce a rule, or the rules do not admit its own host. */
+/**
+ * Finds the cases in which a pooler refuses clients that the `pg_hba.conf` rules admit: the pooler cannot
+ * enforce a rule, or the rules do not admit the pooler's own host.
+ */
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
 import { type Attempt, matchRule } from "../hba/hba-match.ts";
 import { accessInForce } from "../hba/hba-own.ts";
@@ -9,19 +12,19 @@ import { matchesGroups, pooledRules, rulesOfServer, SOME_RANGES, translateRule }
 import type { PooledRule } from "./pooler-access.ts";
 
 export interface RuleNotice {
-  /** The rule's number, from 1. */
+  /** The rule's number, counted from 1. */
   readonly rule: number;
   readonly message: string;
 }
 
-/** PostgreSQL would refuse a login that comes from this member's pooler. */
+/** A member whose pooler would be refused by PostgreSQL when it logs in for a client. */
 export interface RefusedHost {
   readonly member: string;
-  /** A CIDR range of one address. */
+  /** The pooler's address, as a CIDR range of one address. */
   readonly address: string;
-  /** The rule that admits the client. */
+  /** The number of the rule that admits the client. */
   readonly admitting: number;
-  /** The rule that the pooler meets. Null: none. */
+  /** The number of the rule that matches the pooler's login, and refuses it. Null if no rule matches. */
   readonly refusing: number | null;
 }
 
@@ -30,15 +33,18 @@ export interface RuleNotices {
   readonly refusedHosts: readonly RefusedHost[];
 }
 
-/** Stands for the names that no rule has. */
+/** A name that stands for any name that no rule mentions. */
 const ANY_NAME = "\0";
 const FACTS = { major: null, memberOf: null };
-/** Rules times logins, for each pair of pooler and server: this runs beside the lease. */
+/**
+ * The limit on rules times logins, for each pair of pooler and server. The work is bounded so that it does
+ * not delay the renewal of the lease.
+ */
 const COMPARISONS_MAX = 5_000;
 
 const known = new WeakMap<object, { readonly key: string; readonly notices: RuleNotices }>();
 
-/** None in a cluster without a pooler. */
+/** Returns the notices about the cluster's rules. A cluster without a pooler has no notices. */
 export function ruleNotices(state: ClusterState): RuleNotices {
   const poolers = state.members.filter(({ hasPooler }) => hasPooler === true);
   if (poolers.length === 0) return { unenforced: [], refusedHosts: [] };
@@ -52,7 +58,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
   const before = known.get(access);
   if (before?.key === key) return before.notices;
   const addresses = poolers.map(addressOf);
-  // Such a rule is for the pooler itself.
+  // A `verify-ca` rule for a pooler's address is meant for the pooler itself, so it gets no notice.
   const isAdvised = ({ address = "", options }: HbaRule) =>
     options?.["clientcert"] === "verify-ca" && addresses.includes(address);
   const notices = {
@@ -66,7 +72,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
   return notices;
 }
 
-/** Null: a pooler does what the rule says. */
+/** Describes how a pooler deviates from a rule. Returns null if a pooler does what the rule says. */
 function whatInstead(rule: HbaRule, hasGroups: boolean): string | null {
   const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES, hasGroups);
   const names = `${unmatched.slice(0, 3).join(", ")}${unmatched.length > 3 ? ", …" : ""}`;
@@ -80,13 +86,19 @@ function whatInstead(rule: HbaRule, hasGroups: boolean): string | null {
     : null;
 }
 
-/** Null: it is a name, and only the servers know what that resolves to. */
+/**
+ * Returns a member's IP address as a CIDR range. Returns null for a host name, because only the servers know
+ * what it resolves to.
+ */
 function addressOf({ postgresAddress }: Member): string | null {
   const address = parseClientAddress(postgresAddress.replace(/^\[?(.*?)\]?:\d+$/, "$1"));
   return address === null ? null : formatIpNetwork(address);
 }
 
-/** Tries one login of each rule that admits. Null: none of them is surely refused. */
+/**
+ * For each rule that admits clients, simulates one login from the pooler's address. Returns the first login
+ * that PostgreSQL would certainly refuse, or null if there is no such login.
+ */
 function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
   const address = addressOf(pooler);
   if (address === null) return null;
@@ -105,7 +117,7 @@ function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
         const { index: at, open } = matchRule(rules, loginOf(pooled, network), FACTS);
         left -= at ?? rules.length;
         const decides = at === null ? undefined : met[at];
-        // A rule that refuses it from everywhere refuses the client too.
+        // An earlier rule for all addresses refuses the client too, so the pooler makes no difference.
         const isForClientToo =
           decides?.rule.address === "all" && decides.index < index && rule.type !== "hostnossl";
         if (open.length > 0 || isForClientToo || (decides !== undefined && admitsPooler(decides.rule)))
@@ -117,7 +129,10 @@ function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
   return null;
 }
 
-/** `samehost` is left out: a pooler has to reach the other hosts too. */
+/**
+ * Checks whether a rule can match a connection from the pooler's address. `samehost` is left out, because a
+ * pooler has to reach the other hosts too.
+ */
 function mayBeMetFrom(rule: HbaRule, network: Attempt["network"]): boolean {
   const forAll = { ...rule, databases: ["all"], users: ["all"] };
   const { index, open } = matchRule(
@@ -134,7 +149,11 @@ function loginOf({ databases, users, groups }: PooledRule, network: Attempt["net
   return { user, database, isReplication: false, network };
 }
 
-/** It never has the password itself, which `password` asks for, and its certificate has its own name. */
+/**
+ * Checks whether a pooler can log in under a rule. A pooler never has the clear-text password, which the
+ * method `password` asks for. Its certificate has the pooler's name, not the client's, so `verify-full`
+ * fails.
+ */
 function admitsPooler({ method, options }: HbaRule): boolean {
   return ["scram-sha-256", "md5", "trust"].includes(method) && options?.["clientcert"] !== "verify-full";
 }

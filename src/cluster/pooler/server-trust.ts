@@ -1,27 +1,40 @@
-/** How far poolers can verify the servers. PgBouncer has one way of verifying, and one list of CAs, for all of them. */
+/**
+ * Decides how strictly poolers can verify the certificates of the PostgreSQL servers. PgBouncer has one
+ * verification mode and one list of CAs for all servers, so the weakest certificate decides.
+ */
 import { hashJson } from "../../base/json-hash.ts";
 import { trustedAuthorities } from "../identity/trusted-authorities.ts";
 import type { ShownTrust } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { ACCESS_FEATURE_LEVEL, type PoolerAccess } from "./pooler-access.ts";
 
-/** Of a server that shows its member's certificate. */
+/** What verifies a server that presents its member's certificate, which the cluster's CA has signed. */
 export const MEMBERS_OWN: ShownTrust = { roots: [], isNamed: true, untilMs: null };
 
-/** `not-said`: its member has not recorded it, which needs the feature level. */
+/**
+ * Why a server cannot be fully verified. `not-said` means that its member has not recorded what verifies its
+ * certificate, which needs `ACCESS_FEATURE_LEVEL`. `not-named` means that the certificate lacks the server's
+ * host name.
+ */
 export type Unverified = "not-said" | "no-root" | "expires" | "not-named";
 
 export interface ServersTrust {
-  /** `ca`: any server that one of the CAs has signed for is taken. */
+  /**
+   * What the poolers verify. `name` checks the CA and the host name. `ca` accepts any certificate that one of
+   * the CAs has signed.
+   */
   readonly verifies: "name" | "ca" | "nothing";
   readonly roots: readonly string[];
   readonly obstacles: readonly { readonly member: string; readonly why: Unverified }[];
 }
 
-/** Poolers stop verifying before a certificate expires, whatever the hosts' clocks say: clients that do not verify go on then, too. */
+/**
+ * Poolers stop verifying this long before a certificate expires, so that differences between the hosts'
+ * clocks do not matter. Clients that do not verify keep working after the expiry, too.
+ */
 const MARGIN_MS = 3_600_000;
 
-/** By the weakest of them. */
+/** Returns the strictest verification that all servers pass. */
 export function serversTrustOf(
   { members, featureLevel }: Pick<ClusterState, "members" | "featureLevel">,
   wallMs: number,
@@ -40,8 +53,10 @@ export function serversTrustOf(
 }
 
 /**
- * PgBouncer cannot verify the name of a server that it is given by address. An owner's CA signs for strangers too, so whoever disturbs DNS
- * must not be able to switch that check off. The cluster's CA alone is what members trust, too.
+ * Checks whether poolers must reach the servers by host name, even while DNS fails. PgBouncer cannot verify
+ * the name of a server that it is given by address. An owner's CA also signs certificates for unrelated
+ * servers, so an attacker who disturbs DNS must not be able to switch that check off. With only the cluster's
+ * CA the check is not needed, because members also trust that CA by itself.
  */
 export function poolersNeedNames(
   state: Pick<ClusterState, "members" | "featureLevel">,
@@ -53,7 +68,7 @@ export function poolersNeedNames(
 
 type ServerCas = Pick<PoolerAccess, "caPem" | "namelessCaPem">;
 
-/** The CAs by which every pooler is to verify the servers. */
+/** Returns the CAs against which every pooler must verify the servers. */
 export function serverCasOf(state: ClusterState, wallMs: number): ServerCas {
   const { verifies, roots } = serversTrustOf(state, wallMs);
   const pem = [...trustedAuthorities(state).map(({ certificatePem }) => certificatePem), ...roots]
@@ -62,7 +77,7 @@ export function serverCasOf(state: ClusterState, wallMs: number): ServerCas {
   return { caPem: verifies === "name" ? pem : null, ...(verifies === "ca" ? { namelessCaPem: pem } : {}) };
 }
 
-/** A pooler reports this of the CAs that PgBouncer has read. */
+/** Returns a hash of the CAs. A pooler reports this hash for the CAs that PgBouncer has read. */
 export function trustIdOf({ caPem, namelessCaPem }: ServerCas): string {
   return hashJson({ caPem, namelessCaPem }).slice(0, 16);
 }
@@ -74,7 +89,7 @@ function whyUnverified(shows: ShownTrust | undefined, wallMs: number): Unverifie
   return shows.isNamed ? null : "not-named";
 }
 
-/** What verifies the certificates of both. */
+/** Combines two trust records into one that verifies the certificates of both. */
 export function trustOfBoth(one: ShownTrust, other: ShownTrust): ShownTrust {
   const ends = [one.untilMs, other.untilMs].filter((each) => each !== null);
   return {
@@ -84,7 +99,10 @@ export function trustOfBoth(one: ShownTrust, other: ShownTrust): ShownTrust {
   };
 }
 
-/** Whether poolers that go by `known` take a certificate that needs `needed`. */
+/**
+ * Checks whether poolers that are configured by the record `known` accept a certificate that requires
+ * `needed`.
+ */
 export function takes(known: ShownTrust, needed: ShownTrust): boolean {
   const { roots } = known;
   if (roots === null) return true;

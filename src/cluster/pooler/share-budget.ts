@@ -1,59 +1,91 @@
 /**
- * Decides how far one host's pools to the primary may grow (`roadmap/0023-pooler.md`). Each host decides alone, by its own pools and the
- * primary's count of all others. Pools to a standby have fixed limits, and no part in this.
+ * Decides how far one host's pools to the primary may grow (`roadmap/0023-pooler.md`).
+ *
+ * All poolers share one budget of connections to the primary, but they do not coordinate. Each host decides
+ * by itself, from its own pools and from the primary's count of all other connections. It derives one size
+ * for its pools, which is limited by the size at which the transaction pools of all hosts fit, and by this
+ * host's part of the free connections. Under steady demand the poolers stay within the budget, except that
+ * each pool gets at least one connection.
+ *
+ * Pools to a standby have fixed limits, and take no part in this.
  */
 
-/** One of this host. */
+/** A pool of this host. */
 export interface OwnPool {
   readonly isSession: boolean;
   readonly hasClients: boolean;
-  /** Server connections: busy, idle, or logging in. */
+  /** The number of server connections, whether busy, idle or logging in. */
   readonly held: number;
-  /** Clients that have a server connection, and those that wait for one. */
+  /**
+   * The number of clients that have a server connection. `waiting` is the number of clients that wait for a
+   * connection.
+   */
   readonly busy: number;
   readonly waiting: number;
 }
 
-/** Connections that a server counts, and this host's pools do not. */
+/** Connections that the server counts, and that belong to none of this host's pools. */
 export interface OtherPool {
   readonly isSession: boolean;
   readonly held: number;
-  /** How many more it is taken to want. */
+  /** How many more connections the pool is assumed to want. */
   readonly growth: number;
 }
 
 export interface ServerDemand {
-  /** For the clients of all poolers. */
+  /** The connections that are available to the clients of all poolers. */
   readonly available: number;
+  /** The number of poolers that share the budget. */
   readonly poolers: number;
   readonly own: readonly OwnPool[];
   readonly others: readonly OtherPool[];
 }
 
+/** This host's share of the budget, as the limits for its PgBouncer. */
 export interface Share {
-  /** Each pool grows to this size by itself. A transaction pool grows no further. */
+  /** The size to which each pool grows by itself. A transaction pool grows no further. */
   readonly size: number;
-  /** Each session pool that waits at that size gets one more connection. */
+  /** True if each session pool that has reached `size` and has waiting clients gets one more connection. */
   readonly admitsSessions: boolean;
-  /** A transaction pool has more than its share, and is too busy to have an idle connection that could be closed. */
+  /**
+   * True if a transaction pool has more than its fair share, and is too busy to have an idle connection that
+   * could be closed.
+   */
   readonly takesBack: boolean;
-  /** Little of the budget is free, so a client of any host may soon need the place of an idle connection. */
+  /**
+   * True if little of the budget is free, so that a client of any host may soon need the slot of an idle
+   * connection.
+   */
   readonly isCrowded: boolean;
-  /** It is crowded, and a pool whose clients have all left still has a connection. */
+  /**
+   * True if `isCrowded` is true, and a pool whose clients have all disconnected still has a server
+   * connection.
+   */
   readonly hasLeftovers: boolean;
-  /** The most connections that this host may have. At this number PgBouncer closes an idle one of the database before it opens another. */
+  /**
+   * The most connections that this host may have. At this number, PgBouncer closes an idle connection of the
+   * database before it opens another.
+   */
   readonly most: number;
-  /** Clients that wait because the budget is used up. */
+  /** The number of clients that wait because the budget is used up. */
   readonly waiting: number;
-  /** `roomy`: the budget holds whatever the pools do. `growing`: it holds for their present demand. `short`: clients wait for it. */
+  /**
+   * `roomy` means that the budget suffices whatever the pools do. `growing` means that it suffices for their
+   * current demand. `short` means that clients wait because it is used up.
+   */
   readonly reason: "roomy" | "growing" | "short";
 }
 
-/** Pools that have no client yet, and may get many before the next look. */
+/**
+ * The number of pools to allow for that have no client yet, but may get many clients before the next check.
+ */
 const NEWCOMERS = 2;
-/** A session's connection cannot be taken back, so sessions leave transactions this part of the budget, as far as these want it. */
+/**
+ * The fraction of the budget that sessions leave to transaction pools, as far as those pools want it. A
+ * session's connection cannot be taken back.
+ */
 const TRANSACTIONS_PART = 1 / 4;
-/** A server is crowded with no more than this part of the budget free. */
+/** A server is crowded when no more than this fraction of the budget is free. */
 const CROWDED_PART = 1 / 10;
 
 export function shareBudget(server: ServerDemand, poolSize: number): Share {
@@ -69,7 +101,7 @@ export function shareBudget(server: ServerDemand, poolSize: number): Share {
   const waiting = sum(short, (pool) => pool.waiting);
   const isCrowded = waiting > 0 || free <= available * CROWDED_PART;
   const hasLeftovers = isCrowded && own.some(({ hasClients, held }) => !hasClients && held > 0);
-  // A pool that has no connection gets one, even beyond the budget.
+  // A pool with a waiting client and no connection gets one connection, even beyond the budget.
   const held = sum(own, (pool) => Math.max(pool.held, Math.min(1, pool.waiting)));
   const reason = waiting > 0 ? "short" : size > safe || admitsSessions || takesBack ? "growing" : "roomy";
   return {
@@ -86,11 +118,19 @@ export function shareBudget(server: ServerDemand, poolSize: number): Share {
 
 interface Room {
   readonly free: number;
-  /** The size at which the transaction pools of all hosts fit beside the sessions. */
+  /** The largest pool size at which the transaction pools of all hosts fit beside the sessions. */
   readonly fair: number;
-  /** The sizes that this host's part of the free connections allows: for the clients that wait now, and for any that may come. */
+  /**
+   * The largest pool size that this host's part of the free connections allows for the clients that it has at
+   * present.
+   */
   readonly grown: number;
+  /**
+   * The largest pool size that this host's part of the free connections allows even if any number of clients
+   * arrive.
+   */
   readonly safe: number;
+  /** True if the budget has a free connection for one more session. */
   readonly takesSession: boolean;
 }
 
@@ -109,7 +149,8 @@ function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: num
   const free = Math.max(0, available - sum(all, ({ held }) => held));
   const growth = (size: number, reach: (pool: OwnPool) => number) =>
     sum(own, (pool) => Math.max(0, Math.min(size, reach(pool)) - pool.held));
-  // Pools of one size grow together, or not at all.
+  // This host's part is at least one connection for each waiting pool, as far as connections are free,
+  // because pools of the same size grow together or not at all.
   const ownPart = Math.max(
     Math.ceil(free / poolers),
     Math.min(free, own.filter(({ waiting }) => waiting > 0).length),
@@ -136,7 +177,10 @@ function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
   return items.reduce((total, item) => total + of(item), 0);
 }
 
-/** The largest size that fits, and at least 1: PgBouncer has no smaller one. */
+/**
+ * Returns the largest size up to `max` that fits. The result is at least 1, because PgBouncer has no smaller
+ * pool size.
+ */
 function largest(max: number, fits: (size: number) => boolean): number {
   let [low, high] = [1, max];
   while (low < high) {

@@ -1,18 +1,27 @@
-/** The primary shows the revision of the cluster's rules to the poolers, since one whose member is down hears of it in no other way. */
+/**
+ * The primary's PostgreSQL publishes the revision of the cluster's `pg_hba.conf` rules to the poolers. A
+ * pooler whose member is down has no other means to learn that the rules have changed.
+ */
 import { givenAccess } from "../hba/hba-own.ts";
 import type { ClusterState } from "../state.ts";
 import type { PoolerSettings } from "./pooler.ts";
 
-/** With the cluster's id: a site that follows, or a restored copy, has the text of another cluster. */
+/**
+ * Returns the text that the primary publishes. It includes the cluster's id, because a standby cluster or a
+ * restored copy has the text of another cluster.
+ */
 export function shownRulesOf(state: ClusterState): string {
   return `rules ${givenAccess(state)?.revision ?? 0} of ${state.clusterId}`;
 }
 
 /**
- * A primary of an older release, or one that cannot write, leaves an earlier text, or none. After a reset that text has the higher revision,
- * so rules are later only if they are beyond the generation that this pooler has.
+ * Checks whether the primary has published newer rules than this pooler has. A primary of an older release,
+ * or one that cannot write, leaves an earlier text or none. After a reset to the default rules, that earlier
+ * text has the higher revision. So published rules are newer only if their revision exceeds the spec
+ * generation that this pooler has.
  *
- * @param isAlone the member is silent. Only then the default rules count as later ones: their revision is 0, also after a reset.
+ * @param isAlone true if the pooler's member is unresponsive. Only then are the default rules treated as
+ * newer, because their revision is 0, even after a reset.
  */
 export function areRulesStale(
   shown: string,

@@ -1,9 +1,12 @@
 /**
- * Below feature level 5 members of release 0.2.0 may take part, and members end whoever answers otherwise than the majority. So here
- * the codes and fields of the rules become what that release writes: its sentences, and its fields in its order.
+ * Converts the results of `apply` into the form that release 0.2.0 writes. Below feature level 5, members of
+ * release 0.2.0 may be part of the cluster, and a member whose results differ from the majority's stops. The
+ * codes and fields of the current rules are therefore turned into that release's sentences, and into its
+ * fields in its order.
  *
- * What this folder writes may never change, a comma included; `first-release.test.ts` holds it. The folder can be deleted once no
- * release takes over a cluster of release 0.2.0 any more: such a one is below level 5 until all of its members are replaced.
+ * The output of this folder must never change, not even by a comma. `first-release.test.ts` checks that. The
+ * folder can be deleted once a direct upgrade from release 0.2.0 is no longer supported. A cluster that is
+ * being upgraded from that release stays below level 5 until all of its members are upgraded.
  */
 import { defined } from "../../base/assert.ts";
 import type { Applied } from "../applied.ts";
@@ -14,7 +17,10 @@ import { EVENTS } from "./events.ts";
 import { LINES } from "./lines.ts";
 import { REFUSALS } from "./refusals.ts";
 
-/** What applying a command came to, as release 0.2.0 writes it. @param before the state before the command. */
+/**
+ * Returns the result of a command in the form that release 0.2.0 writes.
+ * @param before the state before the command.
+ */
 export function asRelease020(before: ClusterState | null, applied: Applied): Applied {
   const { state, outcome, events } = applied;
   return {

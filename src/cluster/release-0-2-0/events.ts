@@ -1,4 +1,7 @@
-/** What release 0.2.0 tells of each event: its sentence, and its fields in its order. It may never change (`answers.ts`). */
+/**
+ * Defines how release 0.2.0 writes each event: the sentence, and the fields in that release's order. The
+ * output must never change (see `answers.ts`).
+ */
 import type { ClusterEvent } from "../command.ts";
 import type { EventFields, EventName } from "../history/event-fields.ts";
 import { LINES } from "./lines.ts";
@@ -11,13 +14,13 @@ interface Telling<Told> {
   readonly tells: (fields: Told) => Fields;
 }
 
-/** Those fields that are there, in this order. */
+/** Creates a function that picks the named fields in the given order, and skips the absent ones. */
 function only<Told extends Fields>(...names: readonly (keyof Told & string)[]): (fields: Told) => Fields {
   return (fields) =>
     Object.fromEntries(names.flatMap((name) => (name in fields ? [[name, fields[name] ?? null]] : [])));
 }
 
-/** Of what also stands in the log of its operation. */
+/** Returns the message function for an event whose sentence is the same as a line in its operation's log. */
 function asInLog(code: string): (fields: Fields) => string {
   return (fields) => LINES.get(code)?.(fields) ?? "";
 }
@@ -273,5 +276,5 @@ function driftText({ place, names, member }: EventFields["config.drift"]): strin
     : `ALTER SYSTEM sets ${names} on ${member}`;
 }
 
-/** By the event's name: each is given the fields of that name. */
+/** The formats, keyed by event name. Each format must be given the fields of the event with that name. */
 export const EVENTS = new Map(Object.entries(TELLINGS)) as unknown as ReadonlyMap<string, Telling<Fields>>;

@@ -1,4 +1,7 @@
-/** What release 0.2.0 writes into the logs of operations. It may never change (`answers.ts`). */
+/**
+ * The sentences that release 0.2.0 writes into the logs of operations. They must never change (see
+ * `answers.ts`).
+ */
 import type { CodedLine, LineCode, LineFields } from "../history/operation-lines.ts";
 import { authorityText, endedTokensText, restartText, targetText } from "./words.ts";
 
@@ -48,7 +51,10 @@ const SENTENCES: { readonly [Code in LineCode]?: (fields: LineFields[Code]) => s
   "operation.left-behind": () => "the group was recovered without it",
 };
 
-/** By the line's code: each is given the fields of that code. */
+/**
+ * The sentence functions, keyed by the code of the log line. Each function must be given the fields of a line
+ * with that code.
+ */
 export const LINES = new Map(Object.entries(SENTENCES)) as unknown as ReadonlyMap<
   string,
   (fields: CodedLine["fields"]) => string

@@ -1,4 +1,7 @@
-/** What release 0.2.0 says of each refusal. It may never change (`answers.ts`). */
+/**
+ * The message and the hint that release 0.2.0 gives for each refusal. They must never change (see
+ * `answers.ts`).
+ */
 import type { RefusalCode } from "../command.ts";
 
 export const REFUSALS: Readonly<

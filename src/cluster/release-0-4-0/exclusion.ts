@@ -1,6 +1,7 @@
 /**
- * Which operations exclude each other up to feature level 6, pair by pair. Members of releases 0.2.0 to 0.4.0 answer so, and members end
- * whoever answers otherwise than the majority. So these rules may never change; `released-logs.test.ts` holds them.
+ * Defines, pair by pair, which operations exclude each other up to feature level 6. Members of releases 0.2.0
+ * to 0.4.0 use these rules, and a member whose results differ from the majority's stops. The rules must
+ * therefore never change, which `released-logs.test.ts` checks.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { OperationKind } from "../history/operation-kind.ts";
@@ -16,7 +17,7 @@ const ON_HOST: readonly OperationKind[] = [
   "rehearsal",
 ];
 
-/** Whether the answer is `operation-running`. */
+/** Checks whether the requested operation must be refused with `operation-running`. */
 export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
   const { switchover, restart, upgrade, authorityChange } = state;
   const { kind, partOf = null } = wanted;
@@ -43,7 +44,7 @@ export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
   }
 }
 
-/** The operations that fail when this one begins. */
+/** Returns the running operations that fail when the requested operation starts. */
 export function endedBy(state: ClusterState, { kind, memberId }: Wanted): readonly Operation[] {
   const own = runningOn(state, memberId);
   switch (kind) {
@@ -67,7 +68,11 @@ function runningOn({ operations }: ClusterState, id: MemberId): readonly Operati
   return operations.filter(({ status, memberId }) => status === "running" && memberId === id);
 }
 
-/** Whether an operation is about this member. The replacement of the CA is about none, and a restart about the one that is restarting. */
+/**
+ * Checks whether a running operation occupies the member of the requested operation. A replacement of the CA
+ * occupies no member. From feature level 5 on, a rolling restart occupies only the member that is currently
+ * restarting.
+ */
 function isBusy(state: ClusterState, wanted: Wanted): boolean {
   const { featureLevel, restart } = state;
   const ended = endedBy(state, wanted);
@@ -79,7 +84,10 @@ function isBusy(state: ClusterState, wanted: Wanted): boolean {
   return isOfItsOwn || (featureLevel >= 5 && restart?.step?.memberId === wanted.memberId);
 }
 
-/** Another operation runs that the stop of all servers would break. */
+/**
+ * Checks whether another operation is running that would break if all servers were stopped for a major
+ * upgrade.
+ */
 function isOccupied({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
   const isOther = ({ id, kind, status }: Operation) =>
     status === "running" && id !== ownId && kind !== "backup" && kind !== "rehearsal";

@@ -1,4 +1,7 @@
-/** Up to feature level 6 newer operations push running ones off the list, while the state goes on naming them. */
+/**
+ * Repairs orphaned operations when the feature level rises above 6. Up to level 6, newer operations can push
+ * a running operation off the list of operations, while other fields of the state still refer to it.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
 import type { OperationKind } from "../history/operation-kind.ts";
@@ -7,7 +10,10 @@ import { beginOperation, isRunning } from "../history/operations.ts";
 import { authorityPhase } from "../identity/authority-change.ts";
 import type { ClusterState } from "../state.ts";
 
-/** Such a restart is dropped. The others cannot be, halfway: they are listed again, so that their claims hold. */
+/**
+ * Drops an orphaned rolling restart. An orphaned upgrade, switchover or CA replacement cannot be dropped
+ * halfway, so it is added to the list again, where it excludes conflicting operations.
+ */
 export function withoutOrphans(state: ClusterState, command: Command): ClusterState {
   const { restart, upgrade, switchover, authorityChange, members } = state;
   let mended = restart == null || isRunning(state, restart.operationId) ? state : { ...state, restart: null };

@@ -1,4 +1,7 @@
-/** Replication slots that were declared once: remembered from then on, and forgotten when they are gone everywhere. */
+/**
+ * Maintains `droppedSlots` in the cluster state. A replication slot that is removed from the spec stays in
+ * that list until every member has dropped it.
+ */
 import type { Generation } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -6,7 +9,10 @@ import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import { declaredSlots, type FormerSlot } from "./replication-slots.ts";
 
-/** The slots to drop after a change of the settings. Nothing, if there were and are none. */
+/**
+ * Returns `droppedSlots` after a change of the spec. The result has no such field if the state had none and
+ * no slot is to be dropped.
+ */
 export function droppedSlotsAfter(
   state: ClusterState,
   spec: ClusterSpec,
@@ -22,7 +28,10 @@ export function droppedSlotsAfter(
   return droppedSlots.length === 0 && state.droppedSlots === undefined ? {} : { droppedSlots };
 }
 
-/** The slots to drop once an initialization has begun. Those of an earlier one, which was undone, do not count. */
+/**
+ * Returns `droppedSlots` at the start of an initialization, with the physical slots that the adopted servers
+ * no longer need. The entries of an earlier initialization that was undone are discarded.
+ */
 export function droppedSlotsWith(
   { droppedSlots: before, generation, spec }: ClusterState,
   formerSlots: readonly FormerSlot[] = [],
@@ -37,7 +46,10 @@ export function droppedSlotsWith(
   return { droppedSlots: [...kept, ...added] };
 }
 
-/** Every member has dropped these slots. One that was declared again meanwhile stays. */
+/**
+ * Removes slots that every member has dropped from `droppedSlots`. An entry with another generation stays,
+ * because that slot was declared and removed again in the meantime.
+ */
 export function forgetSlots(
   state: ClusterState,
   _command: Command,

@@ -1,41 +1,50 @@
-/** A clone that begins with a backup, and so spares the primary. */
+/** Types for a clone that starts from a backup, which spares the primary the load of a full copy. */
 import type { MemberId } from "../../base/ids.ts";
 import type { BackupReport } from "../backup/backup.ts";
 import type { RestoreRequest } from "../backup/restore.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 import { type ClusterState, type Lineage, memberById } from "../state.ts";
 
-/** Each phase of such a clone begins so, followed by the backup's name. */
+/** The prefix of each phase of a clone from a backup. The backup's name follows the prefix. */
 export const FROM_BACKUP = "from backup ";
 
-/** What `member reinit` has chosen comes before the spec. */
+/**
+ * Checks whether a member should be cloned from a backup. The choice that was made with `member reinit` takes
+ * precedence over the spec.
+ */
 export function wantsBackup(state: ClusterState, id: MemberId): boolean {
   return (memberById(state, id)?.cloneFrom ?? state.spec.backups?.cloneFrom) === "backup";
 }
 
-/** A clone from a backup that runs. */
+/** The progress of a running clone from a backup. */
 export interface BackupAttempt {
-  /** The backup's name, and the step. */
+  /** The backup's name, followed by the clone's present step. */
   readonly step: string;
-  /** From its beginning to its last progress. */
+  /** The time from the start of the clone to its latest progress. */
   readonly workedMs: number;
-  /** Since its last progress. */
+  /** The time since the clone's latest progress. */
   readonly stillMs: number;
 }
 
-/** The backup of a clone, and the primary's history, which leads from there to the present. */
+/**
+ * The backup from which a member is cloned, and the primary's timeline history, which leads from the backup
+ * to the present.
+ */
 export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {
   readonly name: string;
   readonly bytes: number;
   readonly source: RestoreRequest["source"];
   readonly systemIdentifier: string;
-  /** As PostgreSQL's `restore_command`. */
+  /** The command that fetches archived WAL, in the syntax of PostgreSQL's `restore_command`. */
   readonly restoreCommand: string;
-  /** Of the primary's timeline (`postgres/wal/timeline-mark.ts`). Absent: not known. */
+  /**
+   * Identifies the primary's timeline by its first WAL record (`postgres/wal/timeline-mark.ts`). Absent if
+   * that record is unknown.
+   */
   readonly timelineMark?: string;
-  /** Those of the member's parameters that replay needs. */
+  /** The subset of the member's PostgreSQL parameters that WAL replay needs. */
   readonly parameters: Parameters;
 }
 
-/** The backups that a member's host sees, or why it can use none. */
+/** The backups that a member's host can list, or the reason why the host can use none. */
 export type SeenBackups = { readonly report: BackupReport } | { readonly problem: string };

@@ -1,10 +1,14 @@
+/** The calls between hosts that concern logical replication and the warming of standbys' caches. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { HotPart } from "./hot-blocks.ts";
 import type { ReplicationReport } from "./logical-replication.ts";
 import type { SeenLogicalSlots } from "./logical-slots.ts";
 import type { PublicationChanges, PublicationEffects } from "./replica-identity.ts";
 
-/** What changes of publications, by database, would do on the primary. */
+/**
+ * Asks the primary's member what effects the given changes of publications would have. The request is keyed
+ * by database.
+ */
 export const FORESEE_PUBLICATIONS = hostCall({
   method: "foresee-publications",
   deadlineMs: 8_000,
@@ -12,7 +16,7 @@ export const FORESEE_PUBLICATIONS = hostCall({
   answer: trusted<readonly PublicationEffects[]>,
 });
 
-/** The logical slots on a member's PostgreSQL, as they are now. */
+/** Asks a member for the present state of the logical slots on its PostgreSQL. */
 export const LOGICAL_SLOTS = hostCall({
   method: "logical-slots",
   deadlineMs: 3_000,
@@ -20,7 +24,7 @@ export const LOGICAL_SLOTS = hostCall({
   answer: trusted<SeenLogicalSlots>,
 });
 
-/** What logical replication does on the primary. */
+/** Asks the primary's member for its databases and the state of their subscriptions. */
 export const REPLICATION_REPORT = hostCall({
   method: "replication-report",
   deadlineMs: 8_000,
@@ -28,7 +32,7 @@ export const REPLICATION_REPORT = hostCall({
   answer: trusted<ReplicationReport>,
 });
 
-/** One batch of the primary's list of hot blocks, from this index on. */
+/** Asks the primary's member for one batch of its list of hot blocks, starting at the index `from`. */
 export const HOT_BLOCKS = hostCall({
   method: "hot-blocks",
   deadlineMs: 8_000,

@@ -1,4 +1,7 @@
-/** Checks of declared publications, subscriptions and logical slots that need no server. */
+/**
+ * Validates declared publications, subscriptions and logical slots, as far as that is possible without a
+ * PostgreSQL server.
+ */
 
 import { hasControls } from "../../base/plain-text.ts";
 import { validateText } from "../parameters/parameter-value.ts";
@@ -22,7 +25,7 @@ const PASSWORD_MAX = 500;
 const HOST = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(?::\d{1,5})?$/;
 const PLUGIN = /^[A-Za-z0-9_]{1,63}$/;
 
-/** What is wrong, in a sentence. Null: nothing. */
+/** Returns a sentence that describes the first invalid declaration, or null if all declarations are valid. */
 export function validateLogical({
   publications = {},
   subscriptions = {},

@@ -1,34 +1,50 @@
-/** What members and supervisors tell of clones and rewinds, which are both called copies here. */
+/**
+ * What members and supervisors report about clones and rewinds. The code calls both a clone and a rewind a
+ * *copy*.
+ */
 
-/** Phases in which the source works, and PostgreSQL shows no progress. */
+/** The two phases of a copy in which the source server is working but PostgreSQL reports no progress. */
 export const AWAITS_CHECKPOINT = "waiting for a checkpoint";
 export const AWAITS_FILE_LIST = "listing the source's files";
 
-/** The supervisor refuses a rewind with these words, and the member recognizes the refusal by them. */
+/**
+ * The supervisor refuses a rewind for lack of disk space with this text, and the member recognizes the
+ * refusal by the text.
+ */
 export const NO_ROOM_FOR_REWIND = "there is not enough space for the rewind";
 
-/** The latest failure of one kind of copy from one source. */
+/** The latest failure of a clone or of a rewind from one source server. */
 export interface FailedCopy {
   readonly kind: "clone" | "rewind";
-  /** host:port. */
+  /** The source server, as `host:port`. */
   readonly source: string;
-  /** One line. */
+  /** The cause of the failure, in one line. */
   readonly why: string;
-  /** How often in a row with this cause, and with any. */
+  /**
+   * The number of consecutive failures with the same cause. `count` is the number of consecutive failures
+   * with any cause.
+   */
   readonly sameCount: number;
   readonly count: number;
   readonly agoMs: number;
 }
 
-/** Why a member's copies fail, or do not help. */
+/** Why a member's clones or rewinds fail, or do not get the member to stream again. */
 export interface CopyTrouble {
-  /** A clause. */
+  /** The cause, as a clause. */
   readonly why: string;
-  /** Every source has failed since this `member reinit` began. Absent: not yet, or nobody has asked for the copy. */
+  /**
+   * The id of the running `member reinit` operation that must fail, because every source has failed since the
+   * operation started. Absent if a source is left to try, or if no operator has requested the copy.
+   */
   readonly failsOperationId?: string;
 }
 
-/** The way out of this trouble, in sentences. */
+/**
+ * Returns the remedy for a failed clone or rewind, in whole sentences.
+ * @param why the cause of the failure.
+ * @param name the member's name.
+ */
 export function copyWayOut(why: string, name: string): string {
   const again = `'guacamole member reinit ${name}'`;
   if (/checksum/.test(why))

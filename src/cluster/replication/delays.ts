@@ -1,6 +1,6 @@
 /**
- * Standbys that replay WAL late, so that what somebody deletes by mistake is still there (`roadmap/0017-upstreams.md`). They never
- * acknowledge a commit, and are never promoted.
+ * Delayed standbys, which replay WAL late so that data that was deleted by mistake can be recovered
+ * (`roadmap/0017-upstreams.md`). A delayed standby never acknowledges a commit and is never promoted.
  */
 
 import type { Member } from "../member.ts";
@@ -9,13 +9,16 @@ import type { ClusterSpec, Delay } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import type { LateStatus } from "./late-status.ts";
 
-/** The configured delay of a member. Null: it replays at once. */
+/** Returns the configured replay delay of a member, or null if the member has no delay. */
 export function delayOf({ replication }: Pick<ClusterSpec, "replication">, name: string): Delay | null {
   const delays = replication?.delays ?? {};
   return Object.hasOwn(delays, name) ? (delays[name] ?? null) : null;
 }
 
-/** Why a member is never promoted, as the end of a sentence. Null: it may be. */
+/**
+ * Returns why a member is never promoted, as the rest of a sentence whose subject is the member. Null if the
+ * member may be promoted.
+ */
 export function whyNeverPrimary(
   spec: Pick<ClusterSpec, "replication">,
   { name, tags }: Pick<Member, "name" | "tags">,
@@ -24,15 +27,18 @@ export function whyNeverPrimary(
   return delayOf(spec, name) === null ? null : "replays WAL with a delay";
 }
 
-/** Whether a standby is known to have replayed a commit of this moment, or a later one. It does not pass its own target. */
+/**
+ * Checks whether a delayed standby is known to have replayed a commit that was made at `momentMs` or later.
+ * The result is false for the standby's own recovery target, because replay does not pass that target.
+ */
 export function hasPassed({ untilMs, replayedAtMs }: LateStatus, momentMs: number): boolean {
   return untilMs !== momentMs && replayedAtMs !== null && replayedAtMs >= momentMs;
 }
 
-/** As PostgreSQL's `recovery_min_apply_delay` takes it. */
+/** The largest value that PostgreSQL accepts for `recovery_min_apply_delay`. */
 export const DELAY_MS_MAX = 2 ** 31 - 1;
 
-/** Why members cannot replay as late as somebody wants now, as a sentence. Null: they can. */
+/** Returns a sentence that says why the delays in a new spec cannot be applied now, or null if they can. */
 export function whyNotDelays({ members, reign, spec }: ClusterState, wanted: ClusterSpec): string | null {
   const { delays = {} } = wanted.replication ?? {};
   const names = Object.keys(delays);

@@ -1,7 +1,12 @@
-/** What a member has ended, because commits waited for its replay. */
+/**
+ * What a member has done to unblock its standby's WAL replay, because commits were waiting for that standby.
+ */
 export interface FreedReplay {
-  /** `resume`: a pause. `terminate`: sessions. `restart`: the server, since nothing less helped. */
+  /**
+   * `resume`: the member resumed paused replay. `terminate`: the member terminated sessions. `restart`: the
+   * member restarted PostgreSQL, because nothing milder helped.
+   */
   readonly how: "resume" | "terminate" | "restart";
-  /** Each in words: its process, role and database. */
+  /** A description of each terminated session, with its process, role and database. */
   readonly sessions: readonly string[];
 }

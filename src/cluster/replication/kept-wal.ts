@@ -1,55 +1,83 @@
-/** WAL that a server keeps for other members by raising its own `wal_keep_size` (`roadmap/0017-upstreams.md`). */
+/**
+ * Types for the WAL that a server retains for other members by raising its own `wal_keep_size`
+ * (`roadmap/0017-upstreams.md`).
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { ClusterState } from "../state.ts";
 import type { Room } from "../status/disk-room.ts";
 
-/** What the configuration of a running server says of `wal_keep_size`. */
+/** The settings of a running server that determine how much WAL it retains. */
 export interface KeepSettings {
-  /** The value of the spec, the base file, ALTER SYSTEM, or the default. */
+  /**
+   * The configured `wal_keep_size` without guacamole's increase. It comes from the spec, the base file, ALTER
+   * SYSTEM, or the default.
+   */
   readonly ownBytes: number;
-  /** Null: it is not raised. */
+  /** The raised `wal_keep_size` that is in effect. Null if the setting is not raised. */
   readonly raisedBytes: number | null;
-  /** Also if a later ALTER SYSTEM hides that line, which its RESET would bring back. */
+  /**
+   * True if the configuration files contain a line that raises `wal_keep_size`. That includes a line that a
+   * later ALTER SYSTEM overrides, because ALTER SYSTEM RESET would bring the line back into effect.
+   */
   readonly isRaisedInFiles: boolean;
-  /** `max_wal_size`. */
+  /** The value of `max_wal_size`. */
   readonly maxWalBytes: number;
 }
 
-/** The file system of `pg_wal`. */
+/** The disk space of the file system that contains `pg_wal`. */
 export interface WalRoom extends Pick<Room, "freeBytes" | "usedBytes"> {
-  /** Of all files in `pg_wal`. */
+  /** The total size of the files in `pg_wal`. */
   readonly walBytes: number;
-  /** The data directory is on the same one. */
+  /** True if the data directory is on the same file system as `pg_wal`. */
   readonly isShared: boolean;
-  /** The supervisor removes old WAL on request. Absent: it is of release 0.5.0, and only a checkpoint does. */
+  /**
+   * Set if the supervisor removes old WAL on request. Absent if the supervisor is of release 0.5.0, with
+   * which only a checkpoint removes WAL.
+   */
   readonly canTrim?: true;
 }
 
-/** A member that is far behind this server. */
+/** A member whose WAL position is far behind that of the reporting server. */
 export interface FarMember {
   readonly id: MemberId;
   readonly behindBytes: number;
-  /** This server has removed WAL that the member needs. Absent: it has not, or that is not known. */
+  /**
+   * Set if the reporting server has removed WAL that the member needs. Absent if it has not, or if that is
+   * unknown.
+   */
   readonly isGone?: true;
 }
 
-/** What a member reports while another one is far behind it, or its `wal_keep_size` is raised. */
+/** What a member reports while another member is far behind it, or while its `wal_keep_size` is raised. */
 export interface KeptWal {
-  /** The most that this server can keep now. */
+  /** The largest amount of WAL that the server can retain at present. */
   readonly limitBytes: number;
+  /**
+   * What sets `limitBytes`: the disk space, a configuration in which the setting could not be changed, or a
+   * supervisor of an older release.
+   */
   readonly limitedBy: "disk" | "configuration" | "supervisor";
   readonly members: readonly FarMember[];
-  /** The raised `wal_keep_size`. Absent: it is as configured, or release 0.5.0. */
+  /**
+   * The raised `wal_keep_size`. Absent if the setting has its configured value, or if the member is of
+   * release 0.5.0.
+   */
   readonly raisedBytes?: number;
 }
 
-/** Part of `MemberStatus`. */
+/** The part of `MemberStatus` that describes the WAL retained for other members. */
 export interface KeptWalReport {
-  /** Absent: `wal_keep_size` as configured is enough for all members, or an older release. */
+  /**
+   * Absent if the configured `wal_keep_size` is enough for all members, or if the member is of an older
+   * release.
+   */
   readonly keptWal?: KeptWal;
 }
 
-/** Below feature level 7 the spec cannot tell `memberSlots: false` from its absence, so nobody could say no. */
+/**
+ * Checks whether servers raise `wal_keep_size` for other members. They do not below feature level 7, where
+ * the spec does not distinguish `memberSlots: false` from an absent value, so an operator could not opt out.
+ */
 export function keepsWalForMembers({ spec, featureLevel }: ClusterState): boolean {
   return featureLevel >= 7 && spec.replication?.memberSlots !== false;
 }

@@ -1,25 +1,44 @@
 import type { TimelineId } from "../../base/ids.ts";
 
-/** In place of a moment: the server was started to stay at the position that its data had. */
+/**
+ * A special value of `untilMs`: the server was started with a recovery target at the WAL position that its
+ * data already had.
+ */
 export const IN_PLACE_MS = 0;
 
-/** What SQL shows of a standby that replays WAL late (`delays.ts`). */
+/** The state of a delayed standby (`delays.ts`), as its PostgreSQL shows it through SQL. */
 export interface LateStatus {
-  /** Replay ends at this time, or `IN_PLACE_MS`. Null: it goes on. */
+  /** The target time at which replay pauses, or `IN_PLACE_MS`. Null if replay has no target. */
   readonly untilMs: number | null;
-  /** When the last commit was made that it has replayed. Null: it has replayed none since its start. */
+  /**
+   * The commit time of the last transaction that the standby has replayed. Null if it has replayed none since
+   * its start.
+   */
   readonly replayedAtMs: number | null;
-  /** It has read a commit, and waits until that is old enough. Absent: it does not. */
+  /** Set while replay has read a commit record and waits until the commit is older than the delay. */
   readonly isWaiting?: true;
-  /** It runs with the longest delay. Absent: it does not. */
+  /** Set if the standby runs with the maximum delay, which halts replay at the next commit. */
   readonly isHalted?: true;
-  /** It is paused, and a transaction that is open there has locked a table against readers. Absent: it is not so. */
+  /**
+   * Set if replay is paused, and a transaction that is open at that position has locked a table against
+   * readers.
+   */
   readonly hasLocks?: true;
-  /** It ends before commits of that time, since this transaction locks or drops something before them. Absent: it does not. */
+  /**
+   * Set if replay pauses before some commits that precede the target time. The value is the transaction that
+   * locks or drops something before those commits.
+   */
   readonly shortOfXid?: number;
-  /** It ends before that time, because the archive did at its start. `no-more`: another start may get further. Absent: it does not. */
+  /**
+   * Set if replay pauses before the target time, because the archive ended before that time when the server
+   * started. `still` means that the supervisor still waits for the archive, and `no-more` that a restart may
+   * get further.
+   */
   readonly lacksWal?: "still" | "no-more";
-  /** The newest timeline whose history it has. Absent in release 0.3.0, like `upMs`. */
+  /**
+   * The newest timeline whose history file the standby has. Release 0.3.0 reports neither this field nor
+   * `upMs`.
+   */
   readonly knownTimeline?: TimelineId;
   /** How long the server has been running. */
   readonly upMs?: number;

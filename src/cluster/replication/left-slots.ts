@@ -1,4 +1,8 @@
-/** Slots that dropped subscriptions have left on publishers that did not answer. Each is a warning until it is gone, or somebody confirms it. */
+/**
+ * Records leftover slots: replication slots that stayed on a publisher because it did not answer when their
+ * subscription was dropped. Each leftover slot causes a warning until the slot is gone or an operator
+ * confirms it.
+ */
 import { type Applied, accept, type ChangeOf } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { parseConninfoPairs } from "../conninfo-value.ts";
@@ -7,17 +11,23 @@ import type { LeftSlot, PublisherAccess } from "./subscriptions.ts";
 
 const KEPT_MAX = 50;
 
-/** The oldest first. */
+/** Returns the recorded leftover slots, the oldest first. */
 export function leftSlots({ unconfirmed = [] }: ClusterState): readonly LeftSlot[] {
   return unconfirmed.flatMap(({ leftSlot }) => leftSlot ?? []);
 }
 
-/** Names one slot on one publisher, for people too. */
+/**
+ * Returns a label of the form "slot on hosts". It identifies one slot on one publisher, and is also shown to
+ * users.
+ */
 export function placeOfSlot({ slot, source }: Pick<LeftSlot, "slot" | "source">): string {
   return `${slot} on ${source.hosts?.join(",") ?? "the primary"}`;
 }
 
-/** Records the slot anew, or forgets it. */
+/**
+ * Records a leftover slot, replacing any earlier entry for it, or removes the entry if `isGone` is set. If
+ * the list is full, its oldest leftover slot is discarded.
+ */
 export function noteLeftSlot(
   state: ClusterState,
   { atMs, by }: Command,
@@ -34,7 +44,10 @@ export function noteLeftSlot(
   return accept(unconfirmed.length === 0 ? rest : { ...rest, unconfirmed });
 }
 
-/** The reverse of `sourceText`. The declaration is gone when its subscription is dropped, so only PostgreSQL still has this. */
+/**
+ * Parses a subscription's connection string, as the inverse of `sourceText`. When a subscription is dropped
+ * its declaration is already gone, so only PostgreSQL still knows how to reach the publisher.
+ */
 export function accessIn(conninfo: string): PublisherAccess {
   const fields = parseConninfoPairs(conninfo) ?? new Map<string, string>();
   const [host = "/", port = "", database = "", user, password, mode, caFile = "system"] = [

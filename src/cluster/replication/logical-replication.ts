@@ -1,24 +1,29 @@
-/** Declared publications, subscriptions and logical replication slots of a database (`roadmap/0019-logical-replication.md`). */
+/**
+ * The declarations of a database's publications, subscriptions and logical replication slots, and what the
+ * primary reports about its subscriptions (`roadmap/0019-logical-replication.md`).
+ */
 import { quoteConninfoValue } from "../conninfo-value.ts";
 
-/** The declaration of a publication. Without tables it publishes nothing yet. */
+/** The declaration of a publication. A publication without tables is valid, and publishes nothing. */
 export interface PublicationSpec {
-  /** Every table of the database, present and future. */
+  /** True to publish every table of the database, including tables that are created later. */
   readonly allTables?: boolean;
-  /** Every table of these schemas, present and future. */
+  /** The schemas of which every table is published, including tables that are created later. */
   readonly schemas?: readonly string[];
-  /** By schema and table. */
+  /** The individually published tables, keyed by schema and then by table name. */
   readonly tables?: Readonly<Record<string, Readonly<Record<string, PublishedTable>>>>;
-  /** Absent: all of them. */
+  /** The kinds of change that are published. If absent, all kinds are published. */
   readonly operations?: readonly PublishedOperation[];
-  /** Changes of partitions are published as changes of the partitioned table. */
+  /**
+   * True to publish changes of partitions as changes of the partitioned table (`publish_via_partition_root`).
+   */
   readonly viaRoot?: boolean;
 }
 
 export interface PublishedTable {
-  /** Absent: every column. */
+  /** The published columns. If absent, every column is published. */
   readonly columns?: readonly string[];
-  /** An SQL condition. Absent: every row. */
+  /** The row filter, as an SQL condition. If absent, every row is published. */
   readonly where?: string;
 }
 
@@ -28,59 +33,78 @@ export type PublishedOperation = (typeof PUBLISHED_OPERATIONS)[number];
 /** The declaration of a subscription. */
 export interface SubscriptionSpec {
   readonly source: SubscriptionSource;
-  /** Stored as it is, because PostgreSQL needs it to connect. Absent: the publisher asks for none. */
+  /**
+   * The password for the publisher. It is stored unhashed, because PostgreSQL needs it to connect. Absent if
+   * the publisher requires no password.
+   */
   readonly password?: string;
   readonly publications: readonly string[];
-  /** Absent: true. */
+  /** Whether the subscription is enabled. The default is true. */
   readonly isEnabled?: boolean;
-  /** Whether rows that exist when it is created are copied. Absent: true. */
+  /**
+   * Whether the rows that exist when the subscription is created are copied (`copy_data`). The default is
+   * true.
+   */
   readonly copiesData?: boolean;
 }
 
 export interface SubscriptionSource {
-  /** `host:port` of each server of the publisher; the one that takes writes counts. Absent: this cluster. */
+  /**
+   * The `host:port` of each of the publisher's servers. Of several servers, the one that accepts writes is
+   * used. If absent, the publisher is this cluster.
+   */
   readonly hosts?: readonly string[];
   readonly database: string;
-  /** Only with `hosts`. */
+  /** The role that logs in to the publisher. It is allowed only together with `hosts`. */
   readonly user?: string;
-  /** Only with `hosts`. Absent: `require`. */
+  /**
+   * The TLS mode of the connection. It is allowed only together with `hosts`, and the default is `require`.
+   */
   readonly tls?: PublisherTls;
-  /** Only with `verify-full`: the authorities, as a file on each host. Absent: those that the host trusts. */
+  /**
+   * The path of a file with CA certificates, which must exist on each host. It is allowed only with
+   * `verify-full`. If absent, the host's trusted CAs are used.
+   */
   readonly caFile?: string;
 }
 
-/** As libpq's `sslmode`. */
+/** The supported values of libpq's `sslmode`. */
 export type PublisherTls = "disable" | "require" | "verify-full";
 
-/** The declaration of a logical replication slot, for a consumer that creates none by itself. */
+/** The declaration of a logical replication slot, for a consumer that does not create its slot itself. */
 export interface LogicalSlotSpec {
-  /** Absent: `pgoutput`. */
+  /** The output plugin. The default is `pgoutput`. */
   readonly plugin?: string;
 }
 
 export const DEFAULT_PLUGIN = "pgoutput";
 
-/** The error of a publisher that answers, but cannot read its publications now. */
+/**
+ * The error text for a publisher that answers, but cannot list its publications because of a lock on a table.
+ */
 export const PUBLISHER_LOCKED = "a published table is locked";
 
-/** Where this server listens for programs on its own host. */
+/** The Unix socket on which the local PostgreSQL listens. */
 export interface OwnPlace {
   readonly socketDirectory: string;
   readonly port: number;
 }
 
-/** Marks in the database itself that a slot was created once, so that a lost one is not created again under its consumer. */
+/**
+ * Returns the name of the replication origin which records in the data that a declared slot was once created.
+ * The origin prevents a lost slot from being recreated without its consumer noticing the gap.
+ */
 export function slotMark(slot: string): string {
   return `guacamole_slot_${slot}`;
 }
 
-/** Host and port of `10.0.0.1:5432` or `[fd00::1]:5432`. Without a port: 5432. */
+/** Splits `10.0.0.1:5432` or `[fd00::1]:5432` into host and port. The default port is 5432. */
 export function splitHost(text: string): { readonly host: string; readonly port: number } {
   const [, address = text, port = "5432"] = /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text) ?? [];
   return { host: address.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
 }
 
-/** The connection string that PostgreSQL stores with the subscription. */
+/** Builds the connection string that PostgreSQL stores with the subscription. */
 export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace): string {
   const { hosts, database, user, tls = "require", caFile = "system" } = source;
   const fields: readonly (readonly [string, string])[] =
@@ -100,7 +124,8 @@ export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace
           ["sslmode", tls],
           ...(tls === "verify-full" ? ([["sslrootcert", caFile]] as const) : []),
           ...(hosts.length > 1 ? ([["target_session_attrs", "read-write"]] as const) : []),
-          // A publisher that has disappeared is noticed within seconds, and another one is asked.
+          // With these timeouts, a publisher's server that has disappeared is noticed within seconds, and the
+          // next host is tried.
           ["connect_timeout", "5"],
           ["keepalives_idle", "5"],
           ["keepalives_interval", "2"],
@@ -110,9 +135,9 @@ export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace
   return fields.map(([key, value]) => `${key}=${quoteConninfoValue(value)}`).join(" ");
 }
 
-/** What the primary says of logical replication. */
+/** What the primary reports about logical replication. */
 export interface ReplicationReport {
-  /** Those that take connections. */
+  /** The databases that accept connections, without templates. */
   readonly databases: readonly string[];
   readonly subscriptions: readonly SubscriptionState[];
 }
@@ -120,38 +145,46 @@ export interface ReplicationReport {
 export interface SubscriptionState {
   readonly database: string;
   readonly name: string;
-  /** On the publisher. Absent: a primary of 0.3.0 reports it. */
+  /** The name of the subscription's slot on the publisher. Absent if the primary is of release 0.3.0. */
   readonly slot?: string | null;
   readonly isRunning: boolean;
+  /** The number of subscribed tables. */
   readonly tables: number;
+  /** The number of tables whose initial sync is not finished. */
   readonly copying: number;
-  /** By the publisher. Null: it does not answer, or does not have the slot. */
+  /**
+   * How far the subscription is behind, according to the publisher. Null if the subscription is not declared,
+   * or if the publisher does not answer or lacks the slot.
+   */
   readonly behindBytes: number | null;
-  /** UTC. */
+  /** When the subscription's worker last received a message from the publisher, in UTC. */
   readonly heardAt: string | null;
   readonly errors: number;
-  /** Null: this version does not count them. */
+  /** The number of replication conflicts. Null if this PostgreSQL version does not count conflicts. */
   readonly conflicts: number | null;
 }
 
-/** A table with the types of its columns. */
+/** A table's definition, as far as it determines whether the table can store replicated rows. */
 export interface TableForm {
   readonly schema: string;
   readonly table: string;
   readonly columns: Readonly<Record<string, ColumnForm>>;
-  /** It, or one of its partitions. */
+  /** True if the table or one of its partitions is unlogged. */
   readonly isUnlogged?: boolean;
-  /** The columns of each unique index that covers every row. */
+  /** The columns of each unique index that covers every row of the table. */
   readonly keys?: readonly (readonly string[])[];
 }
 
 export interface ColumnForm {
   readonly type: string;
-  /** A row without it is refused. */
+  /** True if a row without a value for the column is rejected. */
   readonly isRequired: boolean;
 }
 
-/** Why rows of published tables could not be stored here, one phrase each. */
+/**
+ * Lists the reasons why the subscriber's tables cannot store the rows of the published tables, in one phrase
+ * each.
+ */
 export function whyNotStored(published: readonly TableForm[], here: readonly TableForm[]): readonly string[] {
   const byName = new Map(here.map((each) => [JSON.stringify([each.schema, each.table]), each]));
   return published.flatMap(({ schema, table, columns }): readonly string[] => {

@@ -1,30 +1,37 @@
 /**
- * Logical replication slots that are still there after a failover (`roadmap/0019-logical-replication.md`).
+ * Names and status types for logical replication slots that survive a failover
+ * (`roadmap/0019-logical-replication.md`).
  *
- * PostgreSQL 17 and newer copies them to standbys, if each standby streams through a physical slot of its own. These physical slots are
- * guacamole's.
+ * PostgreSQL 17 and newer synchronizes logical slots to a standby if the standby streams through its own
+ * physical slot. guacamole manages these physical slots, which the code calls *member slots*.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 
-/** Of the physical slots of members. */
+/** The prefix of the physical slots that guacamole creates for members. */
 export const MEMBER_SLOT_PREFIX = "guacamole_";
 
-/** The physical slot of a member, on every other one. */
+/** Returns the name of the physical slot that a member has on every other member. */
 export function memberSlotOf(id: MemberId): string {
   return `${MEMBER_SLOT_PREFIX}${id.replaceAll("-", "")}`;
 }
 
-/** No server has this slot, so consumers wait as commits do. */
+/**
+ * The name of a slot that no server has. Listing it in `synchronized_standby_slots` makes logical consumers
+ * wait, as commits do when too few standbys are left.
+ */
 export const NOBODYS_SLOT = `${MEMBER_SLOT_PREFIX}nobody`;
 
-/** Whether a slot belongs to a member, present or removed. */
+/** Checks whether a slot's name is reserved for members, including members that were removed. */
 export function isMemberSlot(name: string): boolean {
   return name.startsWith(MEMBER_SLOT_PREFIX);
 }
 
-/** Whether operators want logical replication, and every member knows how its slots are kept. */
+/**
+ * Checks whether the spec enables logical replication, and the feature level (5 or higher) ensures that every
+ * member can preserve logical slots across a failover.
+ */
 export function wantsLogicalSlots({
   spec,
   featureLevel,
@@ -32,21 +39,33 @@ export function wantsLogicalSlots({
   return featureLevel >= 5 && isLogical(spec);
 }
 
-/** It can only be set for the whole cluster: PostgreSQL reads it when it starts, and every server starts as a standby. */
+/**
+ * Checks whether the spec sets `wal_level = logical`. That value can only be set for the whole cluster,
+ * because PostgreSQL reads it at startup, and every server starts as a standby.
+ */
 export function isLogical({ postgres }: ClusterSpec): boolean {
   return postgres?.parameters?.cluster?.["wal_level"] === "logical";
 }
 
-/** Whether PostgreSQL makes and keeps logical slots with `wal_level = replica`, too. */
+/**
+ * Checks whether a major version of PostgreSQL can create and retain logical slots even with `wal_level =
+ * replica`.
+ */
 export function decodesOnDemand(major: number): boolean {
   return major >= 19;
 }
 
-/** By major: the first release in which copying slots holds up no promotion. Later majors always could. */
+/**
+ * For each major version, the first minor release in which slot synchronization cannot delay a promotion.
+ * Later major versions have no such limit.
+ */
 const LEAST_MINOR: Readonly<Record<number, number>> = { 17: 10, 18: 4 };
 const FIRST_MAJOR = 17;
 
-/** Why this version of PostgreSQL does not keep logical slots across a failover, as the end of a sentence. Null: it does. */
+/**
+ * Returns a clause that says why this PostgreSQL version cannot preserve logical slots across a failover, or
+ * null if it can.
+ */
 export function whyNoCopies(version: string): string | null {
   const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
   if (major < FIRST_MAJOR)
@@ -57,40 +76,55 @@ export function whyNoCopies(version: string): string | null {
     : null;
 }
 
-/** The logical slots on one member, and what they need. */
+/**
+ * What a member reports about its logical slots, and about the physical slots that their synchronization
+ * needs.
+ */
 export interface LogicalStatus {
-  /** Members that have a slot here, so that they can stream through it. */
+  /** The members that have a usable physical slot on this server, through which they can stream. */
   readonly membersWithSlot: readonly MemberId[];
   readonly slots: readonly LogicalSlot[];
-  /** Why this server copies no logical slots. Absent: it does. */
+  /** Why logical slots are not synchronized to or from this server. Absent if there is no problem. */
   readonly problem?: string;
-  /** Only on a site that follows: a transaction, or else the last replayed commit, is older than `FEEDBACK_MS_MAX`. */
+  /**
+   * Reported only in a standby cluster. `query` means that a transaction is older than `FEEDBACK_MS_MAX`.
+   * Otherwise `replay` means that the last replayed commit is older than that limit.
+   */
   readonly overdue?: "query" | "replay";
 }
 
 export interface LogicalSlot {
   readonly name: string;
   readonly database: string;
-  /** Somebody receives changes through it. */
+  /** True while a consumer receives changes through the slot. */
   readonly isActive: boolean;
-  /** On the primary: standbys copy it. On a standby: it is a complete copy, and its consumer could continue here. */
+  /**
+   * On the primary, true if standbys synchronize the slot. On a standby, true if the slot is a complete
+   * synchronized copy, so that its consumer could continue on that standby.
+   */
   readonly isKept: boolean;
-  /** PostgreSQL has removed WAL or rows that it needs. */
+  /** True if PostgreSQL has removed WAL or rows that the slot needs. */
   readonly isLost: boolean;
-  /** It changes all the time, so members report it only of copies on a site that follows. Absent also: it has none yet. */
+  /**
+   * The slot's positions. They change constantly, so members report them only for synchronized slots in a
+   * standby cluster. Also absent if the slot has no positions yet.
+   */
   readonly reach?: SlotReach;
 }
 
-/** How far a logical slot is, and what it still needs. */
+/**
+ * How far a logical slot's consumer has confirmed, and the oldest WAL and catalog rows that the slot still
+ * needs.
+ */
 export interface SlotReach {
   readonly confirmedLsn: number;
   readonly restartLsn: number;
   readonly catalogXmin: number;
 }
 
-/** A slot as a server shows it. */
+/** A logical slot as `pg_replication_slots` shows it. */
 export interface SeenLogicalSlot extends LogicalSlot {
-  /** Copied from the primary. */
+  /** True if the slot was synchronized from the primary (`synced`). */
   readonly isCopy: boolean;
 }
 
@@ -102,13 +136,16 @@ export interface SeenMemberSlot {
 }
 
 export interface SeenLogicalSlots {
-  /** Of the server: `18.6`, or `15.18 (Debian …)`. */
+  /** PostgreSQL's `server_version`, such as `18.6` or `15.18 (Debian …)`. */
   readonly version: string;
   readonly logical: readonly SeenLogicalSlot[];
-  /** The physical slots of members. */
+  /** The physical slots through which members stream. */
   readonly members: readonly SeenMemberSlot[];
-  /** On a standby: the age of the oldest transaction with a snapshot. Null: there is none. */
+  /**
+   * On a standby, the age of the oldest transaction that has a snapshot. Null if there is no such
+   * transaction.
+   */
   readonly queryMs?: number | null;
-  /** On a standby: the age of the last replayed commit. Null: there is none. */
+  /** On a standby, the age of the last replayed commit. Null if no commit has been replayed. */
   readonly replayMs?: number | null;
 }

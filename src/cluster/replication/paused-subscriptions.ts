@@ -1,64 +1,92 @@
 /**
- * A publisher goes on where its slot is, whatever a restored subscriber asks for: the changes in between never arrive. So after a restore
- * subscriptions are paused until an operator decides (`roadmap/0019-logical-replication.md`).
+ * Tracks the subscriptions that are paused after a restore (`roadmap/0019-logical-replication.md`).
+ *
+ * A publisher continues at its slot's position, whatever position a restored subscriber requests, so the
+ * changes in between would never arrive. After a restore, subscriptions therefore stay paused until an
+ * operator resumes or drops them.
  */
 import type { Epoch } from "../../base/ids.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 
-/** Names a subscription. */
+/** Identifies a subscription by its database and name. */
 export interface SubscriptionPlace {
   readonly database: string;
   readonly name: string;
 }
 
-/** What the latest restore has paused. */
+/**
+ * The pause of subscriptions that the latest restore caused, or the latest event of the kind that `reason`
+ * names.
+ */
 export interface RestorePause {
-  /** It began with the restored data. */
+  /** The epoch that started with the restored data. */
   readonly epoch: Epoch;
-  /** Tells it from a pause in an epoch of the same number, of another cluster that has had this data. */
+  /**
+   * When the pause started. The time distinguishes this pause from one with the same epoch number in another
+   * cluster that had the same data.
+   */
   readonly atMs: number;
-  /** Absent: a restore. */
+  /** The cause of the pause. If absent, the cause is a restore. */
   readonly reason?: "major-upgrade" | "major-rollback" | "accepted-loss";
-  /** Those that were declared then, and that nobody has resumed or dropped. All others are known by a mark in the data. */
+  /**
+   * The subscriptions that were declared when the pause started, and that nobody has resumed or dropped
+   * since. Undeclared paused subscriptions are recognized by a replication origin in the data.
+   */
   readonly declared: readonly SubscriptionPlace[];
-  /** Logical slots that are dropped with it: their consumers may be ahead of this data. Absent: none. */
+  /**
+   * The logical slots that are dropped when the pause is applied, because their consumers may be ahead of
+   * this data. If absent, no slots are dropped.
+   */
   readonly slots?: readonly string[];
-  /** Of the earlier pause that named the slots: data in which that or a later one was carried out keeps them. Absent: this one did. */
+  /**
+   * The `atMs` of the earlier pause from which `slots` was inherited. If that pause or a later one was
+   * already applied to the data, the slots are not dropped again. Absent if this pause listed the slots
+   * itself.
+   */
   readonly slotsSinceMs?: number;
 }
 
-/** Of the replication origin which says that a pause was carried out in this data. */
+/** The name prefix of the replication origin which records in the data that a pause was applied. */
 export const DONE_PREFIX = "guacamole_restored_";
 
-/** What a server shows of that. */
+/** Which pause of subscriptions has been applied to a server's data. */
 export interface PauseSeen {
-  /** The origin's name. Absent: there is none, or that is not known. */
+  /**
+   * The name of the replication origin that records the applied pause. Absent if there is no such origin, or
+   * if that is unknown.
+   */
   readonly pauseDone?: string;
 }
 
-/** The name of that origin. */
+/** Returns the name of the replication origin which records that the given pause was applied. */
 export function doneMarkOf({ epoch, atMs }: RestorePause): string {
   return `${DONE_PREFIX}${epoch}_${atMs}`;
 }
 
-/** For data that may lack changes which its publishers count as delivered. */
+/**
+ * Creates a pause of all declared subscriptions, for data that may lack changes which its publishers regard
+ * as delivered.
+ */
 export function beginPause(declared: DeclaredSpec | undefined, epoch: Epoch, atMs: number): RestorePause {
   return { epoch, atMs, declared: declaredSubscriptions(declared) };
 }
 
-/** The subscriptions that are to exist. */
+/** Returns the declared subscriptions, without those that are declared to be dropped. */
 export function declaredSubscriptions(declared: DeclaredSpec | undefined): readonly SubscriptionPlace[] {
   return Object.entries(declared?.databases ?? {}).flatMap(([database, { subscriptions = {} }]) =>
     Object.entries(subscriptions).flatMap(([name, spec]) => (spec === null ? [] : [{ database, name }])),
   );
 }
 
-/** Whether the list names this subscription. */
+/** Checks whether a list contains the given subscription. */
 export function isAmong(places: readonly SubscriptionPlace[], place: SubscriptionPlace): boolean {
   return places.some(({ database, name }) => database === place.database && name === place.name);
 }
 
-/** The part of the state after a change of the declaration. A subscription that is dropped and declared again is a new one. */
+/**
+ * Returns the cluster state's `restorePause` after the declarations have changed or a subscription was
+ * resumed. A subscription that is dropped and declared again is a new one, and is not paused.
+ */
 export function pauseAfter(
   pause: RestorePause | undefined,
   declared: DeclaredSpec | undefined,
@@ -71,8 +99,9 @@ export function pauseAfter(
 }
 
 /**
- * The declared subscriptions that are neither enabled nor created. Below feature level 6 the cluster state knows of no restore, and the marks
- * in the data decide.
+ * Returns the declared subscriptions that must be neither enabled nor created. Below feature level 6 the
+ * cluster state does not record restores, so the subscriptions that have a pause origin in the data
+ * (`marked`) are used instead.
  */
 export function heldSubscriptions(
   pause: RestorePause | undefined,

@@ -1,13 +1,15 @@
-/** Declared publications as PostgreSQL has them, and their changes. */
+/**
+ * Types for the actual state of declared publications in PostgreSQL, and for the statements that change them.
+ */
 import type { Result } from "../../base/result.ts";
 import type { PublicationSpec, PublishedOperation } from "./logical-replication.ts";
 
 export interface ObservedPublications {
-  /** By name, as far as they exist. */
+  /** The declared publications that exist, by name. */
   readonly present: ReadonlyMap<string, ObservedPublication>;
-  /** Those that could not be read, because one of their tables is locked. */
+  /** The publications that could not be read because one of their tables is locked. */
   readonly locked: readonly string[];
-  /** By publication: what PostgreSQL makes of each table that its declaration names. */
+  /** For each publication, the tables that its declaration names, as PostgreSQL interprets them. */
   readonly declared: ReadonlyMap<string, readonly JudgedTable[]>;
 }
 
@@ -16,11 +18,11 @@ export interface TableName {
   readonly table: string;
 }
 
-/** One table, without those that inherit from it. */
+/** One table of a publication, not including the tables that inherit from it. */
 export interface PublishedTable extends TableName {
-  /** Null: all of them. */
+  /** The published columns. Null if all columns are published. */
   readonly columns: readonly string[] | null;
-  /** As PostgreSQL writes it, never as somebody declared it. Null: every row. */
+  /** The row filter as PostgreSQL prints it, never the declared text. Null if every row is published. */
   readonly where: string | null;
 }
 
@@ -38,32 +40,46 @@ export interface ObservedPublication extends PublicationContents, PublicationOpt
   readonly allTables: boolean;
 }
 
-/** What PostgreSQL makes of a row filter. It has only built-in types, functions and operators, and each literal has its type. */
+/**
+ * A row filter that PostgreSQL has accepted and printed in its own form. That form uses only built-in types,
+ * functions and operators, and gives each literal its type.
+ */
 export interface RowFilter {
-  /** How it writes the declared text. */
+  /** How PostgreSQL prints the declared text. */
   readonly written: string;
-  /** How it writes `written`, which can differ once more: `a BETWEEN 1 AND 2 AND b` loses parentheses. */
+  /**
+   * How PostgreSQL prints `written` after parsing it again. The two can differ: `a BETWEEN 1 AND 2 AND b`
+   * loses parentheses the second time.
+   */
   readonly rewritten: string;
-  /** The columns that it reads. */
+  /** The columns that the filter reads. */
   readonly filtered: readonly string[];
 }
 
+/** A table that a publication's declaration names, with PostgreSQL's verdict on its row filter. */
 export interface JudgedTable extends TableName {
   readonly columns: readonly string[] | null;
-  /** Or why PostgreSQL refuses it. Null: none is declared. */
+  /** The row filter, or the reason why PostgreSQL rejects it. Null if no filter is declared. */
   readonly filter: Result<RowFilter, string> | null;
-  /** The tables that inherit from it, at any depth. Partitions are not among them: PostgreSQL lists only their root. */
+  /**
+   * The tables that inherit from this table, at any depth. Partitions are not included, because PostgreSQL
+   * lists only their root in a publication.
+   */
   readonly heirs: readonly TableName[];
 }
 
+/** A change of one publication. `inside` is the name of its database. */
 export type PublicationStatement = { readonly inside: string; readonly publication: string } & (
   | {
-      /** `replace`: drops it and creates it again, in one transaction. */
+      /** `replace-publication` drops the publication and creates it again, in one transaction. */
       readonly kind: "create-publication" | "replace-publication";
       readonly wanted: ObservedPublication;
     }
   | {
-      /** Names only what differs, so that every other table keeps its row in `pg_publication_rel`. */
+      /**
+       * `set-publication` names only what differs, so that every other table keeps its row in
+       * `pg_publication_rel`.
+       */
       readonly kind: "set-publication";
       readonly dropped: PublicationContents;
       readonly options: PublicationOptions;
@@ -72,14 +88,14 @@ export type PublicationStatement = { readonly inside: string; readonly publicati
   | { readonly kind: "drop-publication" }
 );
 
-/** The tables that a declaration names, as a list. */
+/** Returns the tables that a publication's declaration names, as a flat list. */
 export function namedTables({ tables = {} }: PublicationSpec) {
   return Object.entries(tables).flatMap(([schema, each]) =>
     Object.entries(each).map(([table, form]) => ({ schema, table, ...form })),
   );
 }
 
-/** The same for two names only if they name one table. */
+/** Returns a key that is unique for a table, even if the schema or table name contains a dot. */
 export function tableKey({ schema, table }: TableName): string {
   return JSON.stringify([schema, table]);
 }

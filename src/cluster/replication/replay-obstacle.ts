@@ -1,13 +1,22 @@
 import type { Lsn } from "../../base/lsn.ts";
 
-/** Why a running standby will not replay all its WAL by itself, as its WAL files show it. */
+/** Why a running standby will not replay all its WAL without help, as determined from its WAL files. */
 export type ReplayObstacle =
-  /** It has confirmed WAL beyond `atLsn` that it cannot replay, such as the zeros that a primary sends after its current segment was deleted. */
+  /**
+   * The standby has acknowledged WAL beyond `atLsn` that it cannot replay, such as the zeros that a primary
+   * sends after its current segment was deleted.
+   */
   | { readonly kind: "damaged-wal"; readonly atLsn: Lsn }
-  /** It aims at a timeline whose primary was lost, and PostgreSQL chooses another aim only at its start. */
+  /**
+   * The standby's recovery target is a timeline whose primary was lost, and PostgreSQL chooses another target
+   * timeline only at startup.
+   */
   | { readonly kind: "lost-timeline" }
-  /** It asks the new timeline for the rest of a record of the old one (`postgres/wal/torn-record.ts`). */
+  /**
+   * The standby waits for the new timeline to supply the rest of a record that started on the old timeline
+   * (`postgres/wal/torn-record.ts`).
+   */
   | { readonly kind: "torn-record" };
 
-/** An obstacle, and for how long it has been seen. */
+/** An obstacle to replay, and for how long it has been observed. */
 export type LastingObstacle = ReplayObstacle & { readonly forMs: number };

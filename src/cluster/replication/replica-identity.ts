@@ -1,83 +1,116 @@
 /**
- * PostgreSQL accepts any publication, and then refuses each UPDATE and DELETE of a table whose replica identity does not suit it. These are
- * the facts by which it judges that (`roadmap/0019-logical-replication.md`).
+ * Types for the catalog facts that determine whether a table's replica identity suits its publications
+ * (`roadmap/0019-logical-replication.md`). PostgreSQL accepts any publication, but then rejects each UPDATE
+ * and DELETE on a table whose replica identity does not suit it.
  */
 import type { PublicationSpec, PublishedOperation } from "./logical-replication.ts";
 import type { ObservedPublications, PublicationOptions, TableName } from "./publications.ts";
 
 export interface PublicationEntry extends TableName {
-  /** Null: all of them. */
+  /** The published columns. Null if all columns are published. */
   readonly columns: readonly string[] | null;
-  /** The columns that its row filter reads. Null: it has none. */
+  /** The columns that the table's row filter reads. Null if the table has no row filter. */
   readonly filtered: readonly string[] | null;
 }
 
-/** A publication without the texts of its filters, which only a lock on their tables gives. */
+/**
+ * A publication without the texts of its row filters, because reading those texts needs a lock on the tables.
+ */
 export interface PublicationShape extends PublicationOptions {
   readonly name: string;
   readonly allTables: boolean;
   readonly schemas: readonly string[];
   readonly tables: readonly PublicationEntry[];
-  /** `publish_generated_columns` of PostgreSQL 18. */
+  /** The option `publish_generated_columns` of PostgreSQL 18. */
   readonly sendsGenerated: boolean;
 }
 
-/** A table that stores rows, and that PostgreSQL can publish. */
+/** A table that stores rows and can be published, with the facts about its replica identity. */
 export interface IdentifiedTable extends TableName {
-  /** `relreplident`: default, full, index or nothing. */
+  /** The value of `relreplident`: default, full, index or nothing. */
   readonly identity: "d" | "f" | "i" | "n";
-  /** Of a partition, the root last. */
+  /** If the table is a partition, the partitioned tables above it, with the root last. */
   readonly ancestors: readonly TableName[];
-  /** The indexes that can be its identity, the primary key first. */
+  /**
+   * The indexes that can serve as the replica identity, with the primary key first. `isChosen` is
+   * `indisreplident`.
+   */
   readonly keys: readonly {
     readonly name: string;
     readonly columns: readonly string[];
     readonly isPrimary: boolean;
     readonly isChosen: boolean;
   }[];
-  /** Empty before PostgreSQL 18, which is the first to mind them. */
+  /**
+   * The table's generated columns. The list is empty before PostgreSQL 18, which is the first version to
+   * check them against the replica identity.
+   */
   readonly generated: readonly { readonly name: string; readonly isVirtual: boolean }[];
 }
 
 export interface ObservedIdentities {
-  /** All of the database, also those that were made with SQL. */
+  /** All publications of the database, including those that were created with SQL. */
   readonly publications: readonly PublicationShape[];
-  /** Without those that have a plain primary key, and are published whole. */
+  /**
+   * The published tables, except those that use a plain primary key as their identity and are published
+   * without a row filter or column list.
+   */
   readonly tables: readonly IdentifiedTable[];
 }
 
+/**
+ * A table on which PostgreSQL rejects UPDATE or DELETE, because its replica identity does not suit a
+ * publication.
+ */
 export interface RefusingTable extends TableName {
   readonly publication: string;
   readonly operations: readonly PublishedOperation[];
-  /** `full`: an identity of all columns, with a list of columns. */
+  /**
+   * Why the replica identity does not suit the publication:
+   * - `keyless`: the table has no replica identity.
+   * - `filter`: the row filter reads columns outside the identity.
+   * - `columns`: the column list omits columns of the identity.
+   * - `full`: the identity is FULL, and the publication has a column list.
+   * - `generated`: the identity has generated columns that are not published.
+   */
   readonly flaw: "keyless" | "filter" | "columns" | "full" | "generated";
-  /** Those that the identity, the list or the publication lacks. */
+  /**
+   * The columns that are missing from the replica identity, the column list or the publication, depending on
+   * `flaw`.
+   */
   readonly columns: readonly string[];
-  /** An identity that suits all its publications. Null: it has none such. */
+  /** A replica identity that would suit all of the table's publications. Null if there is none. */
   readonly cure: "DEFAULT" | "FULL" | { readonly index: string } | null;
 }
 
+/** The tables of one database on which PostgreSQL rejects UPDATE or DELETE because of a publication. */
 export interface Refusals {
   readonly database: string;
-  /** The first few. */
+  /** The first few of the affected tables. `count` is their total number. */
   readonly tables: readonly RefusingTable[];
   readonly count: number;
 }
 
-/** By name. Null: it is dropped. */
+/** New declarations of publications, by name. Null means that the publication is dropped. */
 export type PublicationChanges = Readonly<Record<string, PublicationSpec | null>>;
 
-/** What a database has before such changes. `tables` covers the changed publications, too. */
+/**
+ * The state of a database before changes of its publications. `tables` also covers the tables of the changed
+ * publications.
+ */
 export interface PublicationFacts extends ObservedIdentities {
   readonly changed: ObservedPublications;
-  /** It has a logical slot. */
+  /** True if the database has a logical slot. */
   readonly hasConsumers: boolean;
 }
 
-/** What a publication gains, but not for the changes that it has left out so far. */
+/**
+ * What a changed publication newly publishes. Subscribers do not get the earlier changes that the publication
+ * left out.
+ */
 export interface Widening {
   readonly publication: string;
-  /** `schema.table`, with another row filter or none any more. */
+  /** The tables, as `schema.table`, whose row filter is changed or removed. */
   readonly rows: readonly string[];
   readonly columns: readonly string[];
   readonly operations: readonly PublishedOperation[];

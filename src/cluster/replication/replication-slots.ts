@@ -1,36 +1,46 @@
 /**
- * Physical replication slots that operators declare for others, such as backup tools. Every member with PostgreSQL has them
- * (`roadmap/0017-upstreams.md`). What is no longer declared is remembered until it is gone everywhere.
+ * Physical replication slots that operators declare for external consumers, such as backup tools. Every
+ * member with PostgreSQL has these slots (`roadmap/0017-upstreams.md`). The cluster state remembers a slot
+ * that is removed from the spec until every member has dropped it.
  */
 import type { Generation, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Member } from "../member.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
-/** PostgreSQL's rule for the names of slots. */
+/** PostgreSQL's rule for the name of a replication slot. */
 export const SLOT_NAME = /^[a-z0-9_]{1,63}$/;
-/** More than a server has by default (`max_replication_slots`). */
+/** The maximum number of declared slots. It is higher than PostgreSQL's default `max_replication_slots`. */
 export const SLOTS_MAX = 50;
 
 /** A slot that is no longer declared, and that some member may still have. */
 export interface DroppedSlot {
   readonly name: string;
-  /** The settings that no longer had it. */
+  /** The generation of the spec from which on the slot is no longer declared. */
   readonly generation: Generation;
-  /** It is a `FormerSlot`, and stays until these members run in the cluster. Absent: it goes at once. */
+  /**
+   * Set for a `FormerSlot`, which is retained until these members run in the cluster. If absent, the slot is
+   * dropped immediately.
+   */
   readonly after?: readonly MemberId[];
 }
 
-/** A slot that a server had before the takeover, and that nothing uses afterwards. */
+/** A slot that a server had before its adoption, and that nothing uses afterwards. */
 export interface FormerSlot {
   readonly name: string;
-  /** It is the physical slot of their servers, on whichever member it is. */
+  /** The members whose servers streamed through this physical slot. The slot itself may be on any member. */
   readonly memberIds: readonly MemberId[];
-  /** Instead it is a logical slot of the primary, of which these standbys have copies that nothing would move on. */
+  /**
+   * Set if the slot is instead a logical slot of the primary. `memberIds` then lists the standbys that have
+   * copies of it which nothing would advance.
+   */
   readonly isCopy?: true;
 }
 
-/** Whether a slot still keeps WAL for a standby that has not streamed from the cluster yet. */
+/**
+ * Checks whether a dropped slot must still retain WAL for an adopted standby that has not yet streamed from
+ * the cluster.
+ */
 export function isAwaited(
   { members }: { readonly members: readonly Member[] },
   { after = [] }: DroppedSlot,
@@ -38,47 +48,56 @@ export function isAwaited(
   return members.some(({ id, data }) => after.includes(id) && data !== "ready");
 }
 
-/** The declared and dropped slots on one member, as it saw them last. */
+/** The declared and dropped slots on one member, as that member last observed them. */
 export interface SlotsStatus {
-  /** The generation of the settings that it knew. */
+  /** The generation of the spec that the member knew when it observed the slots. */
   readonly generation: number;
   readonly slots: readonly SlotStatus[];
 }
 
 export interface SlotStatus {
   readonly name: string;
-  /** The oldest WAL that it keeps. Null: it keeps none, or does not exist. */
+  /** The oldest WAL position that the slot retains. Null if the slot retains no WAL or does not exist. */
   readonly restartLsn: Lsn | null;
   readonly keptBytes: number;
-  /** Somebody receives WAL through it. */
+  /** True while a consumer receives WAL through the slot. */
   readonly isActive: boolean;
-  /** Its predecessor was lost since this member started, and nobody has used this one yet. Absent: it was not. */
+  /**
+   * Set if an earlier slot of this name was invalidated since the member started, and no consumer has used
+   * its replacement yet.
+   */
   readonly wasLost?: true;
-  /** Why it is not as declared. Absent: it is. */
+  /** Why the slot is not as declared. Absent if there is no problem. */
   readonly problem?: string;
 }
 
-/** A replication slot on a server. */
+/** A replication slot as `pg_replication_slots` shows it. */
 export interface SeenSlot extends Omit<SlotStatus, "problem" | "wasLost"> {
   readonly isPhysical: boolean;
-  /** PostgreSQL has removed WAL that it should keep (`max_slot_wal_keep_size`). */
+  /**
+   * True if PostgreSQL has removed WAL that the slot needs, because the slot exceeded
+   * `max_slot_wal_keep_size`.
+   */
   readonly isLost: boolean;
 }
 
 export interface SeenSlots {
   readonly slots: readonly SeenSlot[];
-  /** From where on a slot would keep WAL that is created now. */
+  /** The position from which a slot that is created now would retain WAL. */
   readonly redoLsn: Lsn;
 }
 
-/** What one member does about a slot on its server. */
+/** One change that a member makes to a slot on its server. */
 export type SlotStep =
-  /** `isReserving`: it keeps WAL from now on. Otherwise from its first use on, and it has no position before that. */
+  /**
+   * With `isReserving` the new slot retains WAL immediately. Otherwise the slot has no position and retains
+   * nothing until its first use.
+   */
   | { readonly kind: "create"; readonly name: string; readonly isReserving: boolean }
   | { readonly kind: "drop"; readonly name: string }
   | { readonly kind: "advance"; readonly name: string; readonly toLsn: Lsn };
 
-/** The names of the declared slots, sorted. */
+/** Returns the names of the declared physical slots, sorted. */
 export function declaredSlots({ replication }: ClusterSpec): readonly string[] {
   return replication?.slots ?? [];
 }

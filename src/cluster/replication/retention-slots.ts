@@ -1,6 +1,7 @@
 /**
- * Replication slots that keep WAL for members while they are away (`roadmap/0017-upstreams.md`). Nobody streams through them, so none can
- * hold up a standby or a failover.
+ * Retention slots are replication slots that retain WAL for members while those members are unreachable
+ * (`roadmap/0017-upstreams.md`). Nobody streams through a retention slot, so it can never delay a standby or
+ * a failover.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
@@ -12,17 +13,20 @@ import { MEMBER_SLOT_PREFIX } from "./logical-slots.ts";
 
 export const RETENTION_SLOT_PREFIX = `${MEMBER_SLOT_PREFIX}for_`;
 
-/** The slot that keeps WAL for a member, on every other one. */
+/** Returns the name of the slot that retains WAL for a member on every other member. */
 export function retentionSlotOf(id: MemberId): string {
   return `${RETENTION_SLOT_PREFIX}${id.replaceAll("-", "")}`;
 }
 
-/** Whether a slot keeps WAL for a member, present or removed. */
+/** Checks whether a slot retains WAL for a member, including a member that was removed. */
 export function isRetentionSlot(name: string): boolean {
   return name.startsWith(RETENTION_SLOT_PREFIX);
 }
 
-/** The members that keep WAL for each other. A delayed standby reads the archive, and nobody follows it. */
+/**
+ * Returns the members that have retention slots for each other. A delayed standby is excluded, because it
+ * reads the archive and no member streams from it.
+ */
 export function retainingMembers({ spec, members }: ClusterState): readonly Member[] {
   if (spec.replication?.memberSlots !== true) return [];
   return members.filter(
@@ -30,7 +34,10 @@ export function retainingMembers({ spec, members }: ClusterState): readonly Memb
   );
 }
 
-/** From where on a member needs WAL. Null: unknown, since a position of another epoch may lie beyond that point. */
+/**
+ * Returns the position from which a member needs WAL, or null if that is unknown. A position from another
+ * epoch is not used, because it may lie beyond the point from which the member needs WAL.
+ */
 export function neededFrom({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
   if (status === undefined || status.promises.walEpoch !== reign?.epoch) return null;
   const { postgres } = status;

@@ -1,14 +1,20 @@
-/** What to do about replication slots that guacamole has not made. Each command names its slot, so that it harms no other. */
+/**
+ * Builds the commands that guacamole recommends for replication slots that it has not created. Each command
+ * names its slot, so that it cannot harm any other slot.
+ */
 import { quoteConninfoValue } from "../conninfo-value.ts";
 
 export interface NamedSlot {
   readonly name: string;
-  /** Of a logical slot. Absent or null: it is a physical one, or an older release reports it. */
+  /**
+   * The database of a logical slot. Absent or null if the slot is physical, or if an older release reports
+   * it.
+   */
   readonly database?: string | null;
   readonly plugin?: string | null;
 }
 
-/** The command that declares a slot of the same kind. */
+/** Returns the guacamole command that declares a slot with the same name, database and plugin. */
 export function slotAddCommand({ name, database, plugin }: NamedSlot): string {
   const options = [
     ...(database == null ? [] : [`--database ${shellWord(database)}`]),
@@ -17,19 +23,29 @@ export function slotAddCommand({ name, database, plugin }: NamedSlot): string {
   return ["guacamole slot add", name, ...options].join(" ");
 }
 
-/** Names of slots have only small letters, digits and underscores. */
+/**
+ * Returns the SQL that drops the slots. The names need no escaping, because slot names contain only lowercase
+ * letters, digits and underscores.
+ */
 export function dropSlotsSql(names: readonly string[]): string {
   return `SELECT ${names.map((name) => `pg_drop_replication_slot('${name}')`).join(", ")}`;
 }
 
-/** The text as one argument of a command that stands within single quotes. */
+/**
+ * Quotes a text as one shell argument. It uses double quotes, because messages show the whole command inside
+ * single quotes.
+ */
 export function shellWord(text: string): string {
   if (/^\w[\w.-]*$/.test(text)) return text;
-  // Within double quotes an interactive shell expands '!', and keeps a backslash before it.
+  // Inside double quotes an interactive shell expands '!', and does not remove a backslash before it. So each
+  // '!' is escaped outside the quotes.
   return `"${text.replace(/["$`\\]/g, "\\$&").replaceAll("!", '"\\!"')}"`;
 }
 
-/** Gives a logical slot `failover = true`, on PostgreSQL 17 and newer. It waits while a consumer uses the slot. */
+/**
+ * Returns the `psql` command that sets `failover = true` on a logical slot, for PostgreSQL 17 and newer. The
+ * command waits while a consumer uses the slot.
+ */
 export function failoverSlotCommand({ name, database }: NamedSlot): string {
   const place = `dbname=${quoteConninfoValue(database ?? "")} replication=database`;
   return `psql ${shellWord(place)} -c 'ALTER_REPLICATION_SLOT "${name}" (FAILOVER true)'`;

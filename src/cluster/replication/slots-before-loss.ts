@@ -1,6 +1,10 @@
 /**
- * A mark in the data says that a declared logical slot was made. A restore, an accepted loss and an `async` failover may go back to before
- * that mark, and the slot would be made anew under its consumer. So the cluster state names the slots that were declared then.
+ * Remembers which logical slots were declared when commits may have been lost.
+ *
+ * A replication origin in the data records that a declared logical slot was created. A restore, an accepted
+ * loss or an `async` failover may take the data back to before that origin existed. The slot would then be
+ * recreated, and its consumer would not notice the gap. So the cluster state lists the slots that were
+ * declared at the time of the loss.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { type DeclaredSpec, declaredLogicalSlots } from "../roles/declared.ts";
@@ -11,7 +15,10 @@ type Part = Pick<ClusterState, "slotsBeforeLoss">;
 const namesIn = (declared: DeclaredSpec | undefined): readonly string[] =>
   declaredLogicalSlots(declared).map(({ name }) => name);
 
-/** The part of the state after a member is appointed. @param wasPlanned by a switchover, which loses nothing. */
+/**
+ * Returns `slotsBeforeLoss` for the choice of a successor that may lack commits, and otherwise no field.
+ * @param wasPlanned true for a switchover, which loses nothing.
+ */
 export function slotsAtAppointment(
   { reign, acceptedLoss, featureLevel, spec }: ClusterState,
   memberId: MemberId,
@@ -24,7 +31,10 @@ export function slotsAtAppointment(
   return mayLose && featureLevel >= 6 && slotsBeforeLoss.length > 0 ? { slotsBeforeLoss } : {};
 }
 
-/** The part of the state after a change of the declaration. A slot that is removed and added again is a new one. */
+/**
+ * Returns `slotsBeforeLoss` after the declarations have changed. A slot that is removed and added again is a
+ * new slot, and is not listed.
+ */
 export function slotsAfterDeclaration(
   { slotsBeforeLoss }: ClusterState,
   declared: DeclaredSpec | undefined,

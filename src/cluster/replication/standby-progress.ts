@@ -1,4 +1,7 @@
-/** Two members look at different moments. Under load, the WAL that is written in between is no lag. */
+/**
+ * Estimates a standby's position for measuring its lag. The primary and the standby are probed at different
+ * moments, and under load the WAL that is written between the two probes must not be reported as lag.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { type Observation, type StandbyStatus, servedAs } from "../observation.ts";
@@ -10,8 +13,9 @@ interface Seen {
 }
 
 /**
- * A standby, for comparing it with the primary's position. If the primary has looked later, the standby has come at
- * least as far as it had told the primary by then. No promise rests on it.
+ * Returns a standby's status with the furthest positions known, for comparison with the primary's position.
+ * If the primary was probed later than the standby, the standby has reached at least the positions that it
+ * had reported to the primary by then. No safety guarantee depends on the result.
  */
 export function asFarAsKnown(
   { state, observations }: Seen,

@@ -1,47 +1,71 @@
-/** Declared subscriptions and logical slots as PostgreSQL has them, and their changes. */
+/**
+ * Types for the actual state of declared subscriptions and logical slots in PostgreSQL, and for the
+ * statements that change them.
+ */
 import type { SubscriptionSpec } from "./logical-replication.ts";
 import type { TableEntries, TableRecord } from "./table-record.ts";
 
 export interface ObservedSubscription {
   readonly isEnabled: boolean;
-  /** It confirms a change to its publisher only when the standbys have it, as for a commit. */
+  /**
+   * True if the subscription's `synchronous_commit` makes it confirm a change to its publisher only after the
+   * synchronous standbys have flushed the change.
+   */
   readonly isSafe: boolean;
-  /** Its worker has heard a publisher. */
+  /** True if the subscription's apply worker has received a position from a publisher. */
   readonly isConnected: boolean;
-  /** The connection string, with its password. */
+  /** The connection string, including its password. */
   readonly source: string;
   readonly publications: readonly string[];
-  /** On the publisher. Null: somebody has detached it. */
+  /**
+   * The name of the subscription's slot on the publisher. Null if the slot was detached from the
+   * subscription.
+   */
   readonly slot: string | null;
-  /** The database of another subscription with the same slot and publisher. Null: there is none. */
+  /**
+   * The database of another subscription that uses the same slot on the same publisher. Null if there is no
+   * such subscription.
+   */
   readonly sharesSlotWith: string | null;
-  /** `schema.table`. */
+  /** The subscribed tables, as `schema.table`. */
   readonly tables: readonly string[];
-  /** People's own part of its comment. */
+  /** The part of the subscription's comment that users wrote, without guacamole's `TableRecord`. */
   readonly comment: string;
   readonly record: TableRecord | null;
   readonly ownership: SubscriptionOwnership;
 }
 
-/** Who owns a subscription, and what its own role lacks for that. */
+/** Who owns a subscription, and which privileges the subscription's dedicated role lacks to be its owner. */
 export interface SubscriptionOwnership {
-  /** The name of its own role, which may not exist. */
+  /** The name of the subscription's dedicated role, which may not exist yet. */
   readonly role: string;
-  /** `other`: somebody has given it to an ordinary role. */
+  /**
+   * The present owner. `role` is the dedicated role, and `other` means that somebody has given the
+   * subscription to another ordinary role.
+   */
   readonly owner: "role" | "superuser" | "other";
-  /** Somebody has set `run_as_owner`, so its triggers may rely on its owner's rights. */
+  /**
+   * True if somebody has set `run_as_owner`, so that triggers on the subscribed tables may rely on the
+   * privileges of the subscription's owner.
+   */
   readonly runsAsOwner: boolean;
   readonly tableOwners: readonly string[];
-  /** Those of them that are as good as a superuser. */
+  /** The table owners whose privileges are equivalent to a superuser's. */
   readonly powerfulOwners: readonly string[];
-  /** Of its role. */
+  /** The roles of which the dedicated role is a member. */
   readonly memberOf: readonly string[];
+  /** The schemas of subscribed tables on which the dedicated role lacks USAGE. */
   readonly closedSchemas: readonly string[];
-  /** A worker of its role can connect, here and to the publisher. */
+  /**
+   * True if a worker that runs as the dedicated role can connect to the local database and to the publisher.
+   */
   readonly isReady: boolean;
 }
 
-/** A subscription's own role, with the changes of its memberships, and the schemas that it gets the use of. */
+/**
+ * A subscription's dedicated role, with the memberships to grant (`joins`) and to revoke (`leaves`), and the
+ * schemas on which the role is granted USAGE.
+ */
 export interface SubscriptionRole {
   readonly role: string;
   readonly joins: readonly string[];
@@ -49,73 +73,94 @@ export interface SubscriptionRole {
   readonly schemas: readonly string[];
 }
 
-/** A table of an ordinary role, with code that PostgreSQL runs as the superuser. */
+/** A table that an ordinary role owns, and that has code which PostgreSQL runs as the superuser. */
 export interface ExposedTable {
-  /** With database and schema. */
+  /** The table's name, qualified with its database and schema. */
   readonly table: string;
   readonly role: string;
 }
 
-/** The first few of a subscription: among its own tables, and among those that it copies from this cluster. */
+/**
+ * The first few exposed tables of a subscription: among the subscribed tables (`here`), and among the tables
+ * that it copies from another database of this cluster (`atSource`).
+ */
 export interface ExposedTables {
   readonly here: readonly ExposedTable[];
   readonly atSource: readonly ExposedTable[];
 }
 
-/** What the server says from which a subscription receives. */
+/** The observed state of the server from which a subscription receives changes. */
 export interface ObservedPublisher {
   readonly major: number;
+  /** The publisher's system identifier. */
   readonly system: string;
-  /** It is the server of the subscription itself. */
+  /** True if the publisher is the server on which the subscription runs. */
   readonly isSelf: boolean;
   readonly isStandby: boolean;
   readonly publications: readonly string[];
   readonly slots: readonly PublisherSlot[];
-  /** Where its WAL ends. */
+  /** The end of the publisher's WAL, or its replay position if it is a standby. */
   readonly lsn: number;
-  /** Of the declared publications. */
+  /** The tables of the declared publications, with the catalog entries that publish them. */
   readonly tables: TableEntries;
-  /** The same of the publications that the subscription has instead. Null: it has no others, or one of them is missing. */
+  /**
+   * Like `tables`, but for the publications that the subscription uses at present. Null if those are the
+   * declared publications, or if one of them is missing on the publisher.
+   */
   readonly formerTables: TableEntries | null;
-  /** Tables that would be copied: those that have rows here, and those of which the publisher's role does not see all. */
+  /** The tables that an initial sync would copy and that already have rows on the subscriber. */
   readonly filled: readonly string[];
+  /**
+   * The tables that an initial sync would copy, and of which row-level security hides rows from the role on
+   * the publisher.
+   */
   readonly hidden: readonly string[];
-  /** Why published rows could not be stored here. Empty: they can. */
+  /** The reasons why the subscriber's tables cannot store the published rows. Empty if they can. */
   readonly obstacles: readonly string[];
 }
 
-/** A replication slot of any kind. */
+/** A physical or logical replication slot, as a server lists it. */
 export interface PublisherSlot {
   readonly name: string;
-  /** Null: it is physical. */
+  /** The database of a logical slot. Null if the slot is physical. */
   readonly database: string | null;
   readonly plugin: string | null;
-  /** PostgreSQL has removed WAL or rows that it needs. */
+  /** True if PostgreSQL has removed WAL or rows that the slot needs. */
   readonly isLost: boolean;
   readonly isInUse: boolean;
-  /** How far its consumer has confirmed. Null: it is physical, or still being created. */
+  /**
+   * The position up to which the slot's consumer has confirmed changes. Null if the slot is physical or is
+   * still being created.
+   */
   readonly confirmedLsn: number | null;
 }
 
 export type PublisherAccess = Pick<SubscriptionSpec, "source" | "password">;
 
-/** The slot of a subscription that was dropped while its publisher did not answer. */
+/**
+ * A slot that stayed on a publisher, because the publisher did not answer when the slot's subscription was
+ * dropped.
+ */
 export interface LeftSlot extends PublisherAccess {
   readonly database: string;
   readonly subscription: string;
   readonly slot: string;
-  /** A regular expression for the slots with which it copied tables. */
+  /** A regular expression that matches the names of the subscription's table synchronization slots. */
   readonly copySlots: string;
-  /** The publisher's system identifier. Null: not known. */
+  /** The publisher's system identifier. Null if it is unknown. */
   readonly system: string | null;
-  /** A position that it has received through this slot. 0: none is known. */
+  /** A position that the subscription has received through this slot. Zero if no such position is known. */
   readonly receivedLsn: number;
 }
 
-/** Runs before the subscription with this OID is dropped without its slot. If it rejects, the subscription stays. */
+/**
+ * A callback that records a leftover slot before the subscription with the OID `id` is dropped without its
+ * slot. If the callback rejects, the subscription is not dropped.
+ */
 export type NoteLeftSlot = (left: LeftSlot, id: number) => Promise<void>;
 
 interface OfSubscription {
+  /** The name of the subscription's database. */
   readonly inside: string;
   readonly subscription: string;
 }
@@ -129,9 +174,15 @@ export type SubscriptionStatement = OfSubscription &
         readonly slot: string;
         readonly isEnabled: boolean;
         readonly copiesData: boolean;
-        /** The database of this server that it receives from. PostgreSQL would wait for ever for a slot there, so that is created first. */
+        /**
+         * The publishing database if it is on this same server, and otherwise null. In that case CREATE
+         * SUBSCRIPTION would wait forever for its slot, so the slot is created first.
+         */
         readonly ownSource: string | null;
-        /** The publisher keeps the slot across a failover. */
+        /**
+         * True if the slot is created with `failover`, so that the publisher preserves it across its own
+         * failover.
+         */
         readonly isKept: boolean;
       }
     | {
@@ -140,57 +191,82 @@ export type SubscriptionStatement = OfSubscription &
         readonly publications?: readonly string[];
         readonly isEnabled?: boolean;
         readonly isSafe?: true;
-        /** Its new comment. */
+        /** The subscription's new comment. */
         readonly comment?: string;
       }
-    /** `to` null: the superuser. */
+    /** Changes the subscription's owner. If `to` is null, the new owner is the superuser. */
     | { readonly kind: "own-subscription"; readonly to: SubscriptionRole | null }
-    /** It copies the tables that are new, and forgets those that have left. */
+    /**
+     * A refresh copies the newly published tables, and unsubscribes from tables that are no longer published.
+     */
     | { readonly kind: "refresh-subscription"; readonly tables: readonly string[] }
-    /** `isDetached`: the publisher keeps the slot. Absent: it is asked to drop it. */
+    /**
+     * With `isDetached` the slot stays on the publisher. Otherwise the publisher is asked to drop the slot.
+     */
     | { readonly kind: "drop-subscription"; readonly isDetached?: true }
   );
 
+/**
+ * A change of one declared logical slot in the database `inside`. `mark-logical-slot` creates the replication
+ * origin which records that the slot was created. `isThere` is false if only that origin is left to drop.
+ */
 export type SlotStatement = { readonly inside: string; readonly slot: string } & (
   | { readonly kind: "create-logical-slot"; readonly plugin: string }
   | { readonly kind: "mark-logical-slot" }
   | { readonly kind: "drop-logical-slot"; readonly isThere: boolean }
 );
 
-/** Of any subscription on the primary, also one that was made with SQL. */
+/**
+ * The result of one probe of a subscription on the primary, including a subscription that was created with
+ * SQL.
+ */
 export interface SubscriptionSample {
   readonly id: number;
   readonly database: string;
   readonly name: string;
   readonly isEnabled: boolean;
   readonly isSafe: boolean;
-  /** Of its apply worker. Null: none is connected. */
+  /** The process id of the subscription's apply worker. Null if no apply worker runs. */
   readonly pid: number | null;
-  /** Since the publisher's last message was read. */
+  /** The time since the worker read the publisher's last message. */
   readonly silentMs: number | null;
-  /** `pg_stat_activity.wait_event_type` and `wait_event`. */
+  /** What the worker waits for: `wait_event_type` and `wait_event` from `pg_stat_activity`. */
   readonly waitsFor: string | null;
   readonly errors: number;
-  /** The publisher's position, as its worker has heard it. Null: none is connected. */
+  /** The publisher's position that the worker last received. Null if no worker is connected. */
   readonly receivedLsn?: number | null;
-  /** Absent: this look was not thorough. */
+  /** Present only after a thorough probe, which also queries each database and its publishers. */
   readonly marks?: ProgressMarks;
   readonly exposed?: ExposedTables;
 }
 
-/** Each stays the same while that work stands still. Null: there is no such work, or it is not known. */
+/**
+ * Fingerprints of a subscription's two kinds of work. Each stays the same while its work makes no progress,
+ * and is null if there is no such work or its state is unknown.
+ */
 export interface ProgressMarks {
-  /** The position that it has confirmed, while the publisher has more. */
+  /** The position that the subscription has confirmed, while the publisher has more WAL. */
   readonly changes: string | null;
+  /**
+   * The number of tables in their initial sync, with the bytes and positions that the sync workers have
+   * reached.
+   */
   readonly copy: string | null;
 }
 
-/** For a warning in `status`. */
+/** A problem with a subscription, which `status` shows as a warning. */
 export interface SubscriptionTrouble {
   readonly database: string;
   readonly name: string;
-  /** `unmet`: it is not as declared, or rows are missing. `exposed`, `exposed-source`: `ExposedTables`, from feature level 7 on. So is
-   * `left-slot`: why a `LeftSlot` stays, with its place as the name. */
+  /**
+   * The kind of problem:
+   * - `stalled`: the subscription makes no progress.
+   * - `unsafe`: it confirms changes before the standbys have them.
+   * - `unmet`: it is not as declared, or rows are missing.
+   * - `exposed`, `exposed-source`: it has `ExposedTables`. Reported from feature level 7 on.
+   * - `left-slot`: `detail` says why a `LeftSlot` is not dropped, and `name` is the slot with its publisher.
+   *   Also reported from feature level 7 on.
+   */
   readonly kind: "stalled" | "unsafe" | "unmet" | "exposed" | "exposed-source" | "left-slot";
   readonly detail: string;
 }

@@ -1,36 +1,63 @@
 /**
- * A publisher sends nothing of a table while it is out of the publication, and tells nobody. PostgreSQL goes on when the table is back, and the
- * rows in between are missing. So a subscription records which entries of the publisher's catalogs publish each table: while one of them stays,
- * there is no gap. Records are the last line of the object's comment, which is replicated and restored with the rows.
+ * Detects gaps in the changes that a subscription has received for a table.
+ *
+ * A publisher sends no changes of a table while the table is not in the publication, and reports that to
+ * nobody. When the table is added again PostgreSQL simply continues, and the rows from the time in between
+ * are missing.
+ *
+ * So a subscription records which *entries* of the publisher's catalogs publish each table. As long as one of
+ * the recorded entries still exists, the table has no gap. The record is stored as the last line of the
+ * subscription's or publication's comment, so it is replicated and restored together with the rows.
  */
 import { parseJson } from "../../base/nesting.ts";
 
-/** By `schema.table`. An empty list: the table has had a gap. */
+/**
+ * The catalog entries that publish each table, keyed by `schema.table`. An empty list means that the table
+ * has had a gap.
+ */
 export type TableEntries = Readonly<Record<string, readonly string[]>>;
 
-/** Of a subscription. A publication has one too, by entry: the earlier entries that it replaced in one transaction. */
+/**
+ * The record that guacamole stores in a subscription's comment. A publication has such a record too, in which
+ * `tables` maps each entry to the earlier entries that it replaced in one transaction.
+ */
 export interface TableRecord {
-  /** Entries mean something only on the publisher with this system identifier. */
+  /** The system identifier of the publisher. The entries have no meaning on any other server. */
   readonly system: string;
   readonly tables: TableEntries;
-  /** Its slot was gone. A later slot of that name lacks changes, or is somebody else's. */
+  /**
+   * Set once the subscription's slot was found missing or invalidated. A later slot of the same name would
+   * lack changes, or belong to another subscriber.
+   */
   readonly isSlotLost?: true;
-  /** It is to move to publications whose entries have this hash, once it has confirmed the position at which they were seen. */
+  /**
+   * A pending switch to other publications, whose entries have the hash `hash`. The subscription switches
+   * once it has confirmed `lsn`, the position at which those entries were observed.
+   */
   readonly awaited?: { readonly hash: string; readonly lsn: number };
-  /** These tables have entries that were first seen at this position. Earlier changes come only through the entries that they had before. */
+  /**
+   * The tables with new entries, and the position at which those entries were first observed. Changes before
+   * that position are published only through the tables' earlier entries.
+   */
   readonly gained?: { readonly tables: readonly string[]; readonly lsn: number };
 }
 
 const PREFIX = "guacamole: ";
-/** So many changes of a row filter may pass between two looks of a subscriber. */
+/**
+ * The maximum number of replaced entries that are remembered, and thus of row filter changes that may happen
+ * between two checks by a subscriber.
+ */
 const REPLACED_MAX = 20;
 
-/** The whole comment. */
+/** Returns the full comment of an object: the text that users wrote, followed by a line with the record. */
 export function commentWith(own: string, record: TableRecord): string {
   return `${own === "" ? "" : `${own}\n`}${PREFIX}${JSON.stringify(record)}`;
 }
 
-/** A last line that is no record is part of people's own comment. */
+/**
+ * Splits a comment into the text that users wrote and the record. A last line that is not a valid record
+ * belongs to the users' text.
+ */
 export function readComment(text: string): { readonly comment: string; readonly record: TableRecord | null } {
   const at = text.lastIndexOf("\n") + 1;
   const record = text.startsWith(PREFIX, at) ? recordIn(text.slice(at + PREFIX.length)) : null;
@@ -50,7 +77,10 @@ function recordIn(text: string): TableRecord | null {
   }
 }
 
-/** The entries of the subscription's tables after a look. A gap stays until the subscription has forgotten the table. */
+/**
+ * Returns the entries of a subscription's tables after a check of the publisher. A table with a gap retains
+ * its empty list until the table is no longer subscribed.
+ */
 export function entriesAfter(
   record: TableRecord | null,
   subscribed: readonly string[],
@@ -58,7 +88,8 @@ export function entriesAfter(
 ): TableEntries {
   const entries = subscribed.toSorted().flatMap((name) => {
     const [was, is] = [record?.tables[name], published[name]];
-    // It may have been renamed here first.
+    // A table that is neither recorded nor published is skipped, because it may have been renamed on the
+    // subscriber before the publisher.
     if (was === undefined) return is === undefined ? [] : [[name, is] as const];
     const isKept = was.length > 0 && (record?.system !== system || was.some((each) => is?.includes(each)));
     return [[name, isKept ? (is ?? []) : []] as const];
@@ -66,7 +97,7 @@ export function entriesAfter(
   return Object.fromEntries(entries);
 }
 
-/** The entries of a publication's tables, with those that they have replaced. */
+/** Returns the entries of a publication's tables, extended by the earlier entries that they have replaced. */
 export function withReplaced(tables: TableEntries, replaced: readonly TableEntries[]): TableEntries {
   const olderOf = (entry: string) => replaced.flatMap((each) => each[entry] ?? []);
   return Object.fromEntries(
@@ -75,9 +106,10 @@ export function withReplaced(tables: TableEntries, replaced: readonly TableEntri
 }
 
 /**
- * The record of a publication that was changed in one transaction.
+ * Returns the `tables` of the record for a publication that was changed in one transaction: for each entry,
+ * the earlier entries that it replaces.
  *
- * @param before with the entries that they had replaced.
+ * @param before the entries before the change, including the entries that they had themselves replaced.
  */
 export function replacedBetween(before: TableEntries, after: TableEntries): TableEntries {
   const pairs = Object.entries(after).flatMap(([name, entries]) =>

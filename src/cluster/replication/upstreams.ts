@@ -1,9 +1,12 @@
 /**
- * Members that follow another member instead of the primary (`roadmap/0017-upstreams.md`).
+ * Cascading replication: members that stream from another member instead of the primary
+ * (`roadmap/0017-upstreams.md`).
  *
- * No circle is possible, whoever is thought to be down. Named upstreams form none (`whyNotUpstreams`). "The nearest" is only a member that
- * follows the primary, or that comes earlier in the list of members and follows its nearest, too. And whoever follows neither of these
- * follows the primary.
+ * The upstreams can never form a cycle, even if members disagree about who is down:
+ * 1. Upstreams that are configured by name form no cycle (`whyNotUpstreams`).
+ * 2. `nearest` resolves only to a member that streams from the primary, or to one that comes earlier in the
+ *    list of members and also uses `nearest`.
+ * 3. Every other member streams from the primary.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { type Member, shouldRun } from "../member.ts";
@@ -11,16 +14,21 @@ import type { ClusterSpec, Upstreams } from "../spec/spec.ts";
 import { type ClusterState, isNamedByReign, memberById, memberByName } from "../state.ts";
 import { delayOf } from "./delays.ts";
 
-/** Instead of a member's name: another member in the same zone. */
+/**
+ * The value that is configured instead of a member's name, to stream from another member in the same zone.
+ */
 export const NEAREST = "nearest";
 
-/** The configured upstream of a member. Null: the primary. */
+/** Returns the configured upstream of a member: a member's name, `NEAREST`, or null for the primary. */
 export function upstreamChoice({ replication }: ClusterSpec, name: string): string | null {
   const upstreams = replication?.upstreams ?? {};
   return Object.hasOwn(upstreams, name) ? (upstreams[name] ?? null) : null;
 }
 
-/** The members that this one follows while they can feed it, the best first. Empty: it follows the primary. */
+/**
+ * Returns the members from which the given member should stream while they can supply WAL, the best first. An
+ * empty list means that it streams from the primary.
+ */
 export function preferredUpstreams(
   state: ClusterState,
   primaryId: MemberId,
@@ -33,6 +41,10 @@ export function preferredUpstreams(
   return named === undefined || named.id === primaryId || !mayFeed(state, named) ? [] : [named.id];
 }
 
+/**
+ * Resolves `NEAREST` to the members in the same zone that may serve as upstream. The result is empty if the
+ * primary is in that zone.
+ */
 function neighbours(state: ClusterState, primaryId: MemberId, member: Member): readonly MemberId[] {
   const { zone } = member.tags;
   if (zone === undefined || memberById(state, primaryId)?.tags.zone === zone) return [];
@@ -49,10 +61,14 @@ function mayFeed(state: ClusterState, member: Member): boolean {
   return isAble && !isAboutToGo(state, member);
 }
 
-/** Commits may wait for it, and it is to be restarted or rebuilt. So its followers go to the primary first, and acknowledge in its place. */
+/**
+ * Checks whether a member is being restarted, or is about to be restarted or recloned while commits may wait
+ * for it. Its downstream standbys then switch to the primary first, so that they can acknowledge commits
+ * instead of it.
+ */
 function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
   const { restart } = state;
-  // Followers of an older release would stay.
+  // Below feature level 6, downstream standbys of an older release would not switch to the primary.
   if (state.featureLevel < 6) return false;
   if (restart?.step?.memberId === id) return true;
   const isNext =
@@ -61,7 +77,7 @@ function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
   return (isNext || data === "replace") && isNamedByReign(state, id);
 }
 
-/** Why these cannot be the configured upstreams, as a sentence. Null: they can. */
+/** Returns a sentence that says why the given upstreams cannot be configured, or null if they can. */
 export function whyNotUpstreams(
   { members, spec }: Pick<ClusterState, "members" | "spec">,
   upstreams: Upstreams,
@@ -91,7 +107,10 @@ function whyNotUpstream(members: readonly Member[], name: string, choice: string
     : null;
 }
 
-/** The names along a circle, the first one again at its end. */
+/**
+ * Returns the member names along a cycle of upstreams, with the first name repeated at the end. Null if there
+ * is no cycle.
+ */
 function circleIn(upstreams: Upstreams): readonly string[] | null {
   for (const start of Object.keys(upstreams)) {
     const path = [start];

@@ -1,4 +1,7 @@
-/** Break-glass access in the cluster state: requested, approved, extended, ended. Each member ends it in time by itself. */
+/**
+ * Applies the commands that request, approve, extend and end break-glass access. The cluster state only
+ * records a grant. Each member ends the access on time by itself.
+ */
 
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { ClusterEvent, Command } from "../command.ts";
@@ -15,7 +18,7 @@ import {
   isOpen,
 } from "./break-glass.ts";
 
-/** Opens the grant at once, unless others have to approve. */
+/** Adds a grant. It opens at once, unless other people have to approve it. */
 export function requestBreakGlass(
   state: ClusterState,
   command: Command,
@@ -50,22 +53,33 @@ export function requestBreakGlass(
   return isOpen(grant) ? accept(asked, requested, opened(command, grant)) : accept(asked, requested);
 }
 
-/** Whoever lowers the number of approvals needs as many as before for their own requests in this time. */
+/**
+ * For this long after a person has lowered the number of approvals, that person's own requests still need the
+ * previous number.
+ */
 const LOWERED_MS = 86_400_000;
 
-/** As the policy says. With it alone, one administrator could drop the approvals and then request access. */
+/**
+ * Returns how many approvals a request needs. That is the policy's number, unless the requester has recently
+ * lowered it (checked from feature level 5 on). Without this check, one administrator could remove the
+ * approvals from the policy and then request access.
+ */
 function approvalsFor(state: ClusterState, { by, atMs }: Command): number {
   const { approvals } = breakGlassPolicyOf(state.spec);
   if (state.featureLevel < 5) return approvals;
   const before = (state.specHistory ?? [])
-    // The Unix socket is for the host's owner, who needs no break-glass access.
+    // Changes over the Unix socket are ignored. That socket is for the host's owner, who needs no break-glass
+    // access.
     .filter((version) => version.by !== "local" && atMs - version.atMs < LOWERED_MS)
     .filter((version) => isSameCaller(state, { by: version.by, requestedAtMs: version.atMs }, by))
     .flatMap(({ changes }) => changes.map(approvalsBefore));
   return Math.max(approvals, ...before);
 }
 
-/** How many approvals the policy asked for before a change. 0: the change is about something else. */
+/**
+ * Returns how many approvals the policy required before a change of the spec, or 0 if the change concerns
+ * something else.
+ */
 function approvalsBefore({ path, before }: SpecChange): number {
   const [section, field] = path;
   if (section !== "breakGlass") return 0;
@@ -74,7 +88,7 @@ function approvalsBefore({ path, before }: SpecChange): number {
   return approvals ?? 0;
 }
 
-/** The last necessary approval opens the grant. */
+/** Records an approval. The last required approval opens the grant. */
 export function approveBreakGlass(
   state: ClusterState,
   command: Command,
@@ -94,7 +108,10 @@ export function approveBreakGlass(
   return accept(withGrant(state, approved), told, ...(isEnough ? [opened(command, approved)] : []));
 }
 
-/** At most up to the policy's limit. If the grant needed approvals, somebody else must extend it. */
+/**
+ * Extends an open grant, as long as the total duration stays within the policy's limit. If the grant needed
+ * approvals, someone other than its requester must extend it.
+ */
 export function extendBreakGlass(
   state: ClusterState,
   command: Command,
@@ -116,7 +133,10 @@ export function extendBreakGlass(
   );
 }
 
-/** Callers who may request a grant can end it, and the leader does when its time is over. */
+/**
+ * Ends a grant. The command comes from a caller who may request grants, or from the leader when the grant's
+ * time is over.
+ */
 export function endBreakGlass(
   state: ClusterState,
   command: Command,
@@ -163,9 +183,14 @@ function forgetOldest(state: ClusterState): ClusterState {
 }
 
 /**
- * Whether the caller counts as the author of the grant, and so cannot approve it: with the same token, one that the author created, or
- * one created after the request; or identified by an identity provider, if those have changed since. For the Unix socket it is unknown
- * who created what.
+ * Checks whether a caller must be treated as the grant's requester, and so cannot approve it. That is the
+ * case if the caller:
+ * - has the same token or identity as the requester,
+ * - has a token that the requester created, or any token that was created after the request,
+ * - or is identified by an identity provider, and the identity providers have changed since the request.
+ *
+ * If the request came over the Unix socket, the creator of a token is not compared, because it is unknown
+ * which person used the socket.
  */
 export function isSameCaller(
   state: ClusterState,
@@ -180,7 +205,10 @@ export function isSameCaller(
   return token !== undefined && (isMadeByAsker || token.createdAtMs > grant.requestedAtMs);
 }
 
-/** As far as the kept versions show. If they do not reach back far enough, a change is assumed. */
+/**
+ * Checks in the stored versions of the spec whether the identity providers have changed since `sinceMs`. If
+ * the versions do not reach back that far, a change is assumed.
+ */
 function areProvidersChangedSince({ specHistory = [] }: ClusterState, sinceMs: number): boolean {
   const [oldest] = specHistory;
   const isOlderForgotten = oldest !== undefined && oldest.atMs > sinceMs && oldest.parent !== null;

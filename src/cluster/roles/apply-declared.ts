@@ -1,4 +1,7 @@
-/** Changes of declared roles and databases. */
+/**
+ * Applies the commands that change declared roles and databases, and that record when the declarations were
+ * in effect.
+ */
 
 import type { Generation } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -10,7 +13,7 @@ import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
 
 const NAMES_TOLD = 10;
 
-/** The next generation of the spec, with these declarations changed. */
+/** Changes these declarations, which creates the next generation of the spec. */
 export function declare(state: ClusterState, command: Command, change: ChangeOf<"declare">): Applied {
   if (change.generation !== state.generation) return refuse(state, "stale-generation");
   const generation = (state.generation + 1) as Generation;
@@ -37,7 +40,10 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
   );
 }
 
-/** From here on differences from this revision count as changes by hand. */
+/**
+ * Records that the declarations up to this revision have been in effect on the primary. Any later difference
+ * from them is treated as a manual change (drift).
+ */
 export function noteDeclared(
   state: ClusterState,
   _command: Command,

@@ -1,4 +1,7 @@
-/** Keeps the targets of declared drops in the cluster state. */
+/**
+ * Maintains `dropTargets` in the cluster state, which records the object (by OID) that each declared drop
+ * refers to (`drop-targets.ts`).
+ */
 import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
 import type { Change, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
@@ -13,10 +16,10 @@ import {
   placeOfDrop,
 } from "./drop-targets.ts";
 
-/** So many drops are remembered after their declarations have ended. */
+/** The maximum number of drops whose targets are remembered after their declarations were removed. */
 const FORGOTTEN_MAX = 1_000;
 
-/** The first note of a drop's target stands. */
+/** Records the targets of declared drops. A target that is already recorded is never replaced. */
 export function noteDrops(state: ClusterState, command: Command, change: ChangeOf<"note-drops">): Applied {
   const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
   const noted = Object.entries(change.targets).filter(([key]) => keys.has(key));
@@ -24,22 +27,29 @@ export function noteDrops(state: ClusterState, command: Command, change: ChangeO
   return accept(withTargets(state, { ...Object.fromEntries(noted), ...state.dropTargets }), ...events);
 }
 
-/** After any command: passes targets on to drops that are declared again, and ends the drops that meant other data. */
+/**
+ * Updates the targets of drops after any command. A drop that is declared again inherits the target of its
+ * earlier declaration. If the cluster's data was replaced, all drops are disabled, because they referred to
+ * the earlier data.
+ */
 export function withDropsFollowed(before: ClusterState | null, change: Change, applied: Applied): Applied {
   const after = applied.state;
   if (before === null || after === null || after.featureLevel < DROP_TARGETS_LEVEL) return applied;
   const { restorePause: pause } = after;
-  // A recovered group's state may be older or newer than its data.
+  // A recovery of the Raft group is treated like a restore, because the recovered cluster state may be older
+  // or newer than the data.
   const isRestored =
     before.clusterId !== after.clusterId ||
     (pause !== undefined &&
       pause.reason !== "major-upgrade" &&
       pause.reason !== "accepted-loss" &&
       pause.epoch !== before.restorePause?.epoch);
-  // Another site or an older release has carried out the drops so far, and has noted nothing here.
+  // Until this command, another site or an older release has carried out the drops, and has recorded no
+  // targets in this cluster's state.
   const isUnnoted =
     before.featureLevel < DROP_TARGETS_LEVEL || (before.following != null && after.following == null);
-  // A drop that was declared for a cluster without data has not meant what a takeover brings.
+  // A drop that was declared for a cluster without data did not refer to the objects that an adopted server
+  // brings.
   const isTakenOver =
     change.kind === "initialize" &&
     change.options.isExisting === true &&
@@ -60,7 +70,8 @@ export function withDropsFollowed(before: ClusterState | null, change: Change, a
     earlier.delete(placeOfDrop(drop));
     return { ...drop, target: own === undefined ? former?.target : own };
   });
-  // A file in git still has a drop that somebody has forgotten here.
+  // The targets of removed declarations are retained, because a spec file in version control may still
+  // contain the drop and declare it again.
   const forgotten = [...earlier.values()]
     .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
     .slice(0, FORGOTTEN_MAX);
@@ -71,7 +82,10 @@ export function withDropsFollowed(before: ClusterState | null, change: Change, a
   return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };
 }
 
-/** It is declared to exist, so the next drop is a new one. */
+/**
+ * Checks whether the object of a drop is declared to exist. If it is, a later drop of that name is a new
+ * drop, and must not inherit the old target.
+ */
 function isWanted({ spec }: ClusterState, { name, inside }: ReturnType<typeof dropOf>): boolean {
   const database = databaseSpecOf(spec.declared, inside ?? name);
   if (database === null || database.isAbsent === true) return false;

@@ -1,10 +1,16 @@
-/** Records local access on a host, once its member is back. */
+/**
+ * Records a use of `guacamole break-glass local` in the cluster state, once the host's member runs again and
+ * reports it.
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { LOCAL_ACCESS_KEPT } from "./local-access.ts";
 
-/** Changes only the audit trail. */
+/**
+ * Adds a record of local access to the history. It grants nothing, and a record that was already added is
+ * refused.
+ */
 export function noteLocalAccess(
   state: ClusterState,
   command: Command,

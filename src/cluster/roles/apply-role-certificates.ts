@@ -1,4 +1,7 @@
-/** Certificates of PostgreSQL's roles: who has one, until when, and which are revoked (`roadmap/0014-identity.md`). */
+/**
+ * Applies the commands that record and revoke the client certificates of PostgreSQL's roles
+ * (`roadmap/0014-identity.md`).
+ */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
@@ -7,7 +10,10 @@ import { ROLE_CERTIFICATES_MAX, type RoleCertificate } from "./role-certificate.
 
 const ROLES_TOLD = 10;
 
-/** Records a certificate before it is handed out. Expired ones make room. */
+/**
+ * Records a certificate before it is handed out. The records of expired certificates are removed to free
+ * capacity.
+ */
 export function noteRoleCertificate(
   state: ClusterState,
   command: Command,
@@ -26,15 +32,16 @@ export function noteRoleCertificate(
 }
 
 /**
- * A revoked certificate that was forgotten too early would be valid again, and this host's clock may be ahead. So it is dropped only if
- * there is no room.
+ * Removes the records of expired certificates. A revoked certificate that was forgotten too early would be
+ * valid again, and the clock behind `wallMs` may be ahead. So an expired certificate that is also revoked is
+ * removed only if the list is full.
  */
 function withRoom(known: readonly RoleCertificate[], wallMs: number): readonly RoleCertificate[] {
   const kept = known.filter(({ expiresAtMs, revoked }) => expiresAtMs > wallMs || revoked !== undefined);
   return kept.length < ROLE_CERTIFICATES_MAX ? kept : kept.filter(({ expiresAtMs }) => expiresAtMs > wallMs);
 }
 
-/** Revokes one certificate, or all of a role. Earlier revocations stay as they are. */
+/** Revokes one certificate, or all certificates of a role. Earlier revocations stay as they are. */
 export function revokeRoleCertificates(
   state: ClusterState,
   command: Command,
@@ -48,8 +55,8 @@ export function revokeRoleCertificates(
 }
 
 /**
- * Dropping a role revokes its certificates, whichever command does it. Otherwise they would let somebody in as the next role of that
- * name.
+ * Revokes the certificates of roles that are declared to be dropped, whichever command has declared that.
+ * Otherwise the certificates would let their holder log in as the next role of that name.
  */
 export function revokedWithRoles(before: ClusterState | null, command: Command, applied: Applied): Applied {
   const { state } = applied;

@@ -1,31 +1,40 @@
 /**
- * Break-glass access: a temporary superuser for one person (`roadmap/0008-break-glass.md`). Its part of the cluster state, and what
- * each member's supervisor gets to guard its end.
+ * Break-glass access gives one person a temporary superuser role (`roadmap/0008-break-glass.md`). This file
+ * declares how a grant of such access is stored in the cluster state, and what each member's supervisor
+ * receives in order to enforce the grant's expiry.
  */
 
-/** All roles with this prefix belong to guacamole. One without an open grant is dropped. */
+/**
+ * All roles with this prefix belong to guacamole. A role with this prefix that has no open grant is dropped.
+ */
 export const BREAK_GLASS_PREFIX = "guacamole_bg_";
 
 export interface BreakGlassGrant {
   readonly id: string;
-  /** Created for this grant only. */
+  /** The name of the role, which is created for this grant only. */
   readonly role: string;
-  /** SCRAM-SHA-256 of a password that is shown once and never stored. Null: the grant has ended. */
+  /**
+   * The SCRAM-SHA-256 verifier of the role's password. The password itself is shown once and never stored.
+   * Null once the grant has ended.
+   */
   readonly verifier: string | null;
   readonly reason: string;
-  /** The author: a token's id, or `local`. */
+  /** The requester, as in `Command.by`: for example a token's id, or `local`. */
   readonly by: string;
-  /** The only address from which the role may connect, as CIDR. */
+  /** The only address from which the role may connect, in CIDR notation. */
   readonly address: string;
   readonly requestedAtMs: number;
-  /** From the opening on, with extensions. Each member measures it by its own clock. */
+  /**
+   * How long the grant lasts from its opening, including extensions. Each member measures this time by its
+   * own clock.
+   */
   readonly durationMs: number;
   readonly approvalsNeeded: number;
   readonly approvals: readonly { readonly by: string; readonly atMs: number }[];
-  /** Null: it waits for approvals. */
+  /** When the grant was opened. Null if it has not received the required approvals. */
   readonly openedAtMs: number | null;
   readonly extensions: readonly { readonly by: string; readonly atMs: number; readonly durationMs: number }[];
-  /** Null: it has not ended. */
+  /** When, by whom and why the grant was ended. Null if it has not ended. */
   readonly ended: { readonly atMs: number; readonly by: string; readonly why: BreakGlassEnd } | null;
 }
 
@@ -33,10 +42,10 @@ export type BreakGlassEnd = "expired" | "revoked" | "not-approved";
 
 /** The policy for break-glass access. */
 export interface BreakGlassPolicy {
-  /** How many others must approve. */
+  /** How many people other than the requester must approve a request. */
   readonly approvals: number;
   readonly durationMsDefault: number;
-  /** The limit for a grant, with extensions. */
+  /** The maximum duration of a grant, including extensions. */
   readonly durationMsMax: number;
 }
 
@@ -47,36 +56,45 @@ export const DEFAULT_BREAK_GLASS: BreakGlassPolicy = {
 };
 
 export const APPROVALS_MAX = 3;
-/** The limit for a policy: a week. */
+/** The longest duration that a policy may allow, which is one week. */
 export const DURATION_MS_LIMIT = 7 * 86_400_000;
-/** Open grants and those that wait for approval. */
+/** The maximum number of grants that are open or wait for approval. */
 export const GRANTS_MAX = 5;
-/** How many ended grants stay visible. */
+/** How many ended grants stay in the cluster state. */
 export const ENDED_GRANTS_KEPT = 20;
-/** A grant without approval ends after this time. */
+/** A grant that has not received its approvals within this time ends. */
 export const APPROVAL_MS_MAX = 3_600_000;
 
-/** By the wall clock of the leader at its opening. Null: it is not open yet. A member's own clock may end it earlier, never later. */
+/**
+ * Returns when the grant expires, by the wall clock that recorded its opening. Returns null if the grant was
+ * never opened. A member's own clock may end the grant earlier, but never later.
+ */
 export function expiresAtMs({ openedAtMs, durationMs }: BreakGlassGrant): number | null {
   return openedAtMs === null ? null : openedAtMs + durationMs;
 }
 
-/** Opened, and not known to have ended. */
+/** Checks whether the grant has been opened, and no end has been recorded. */
 export function isOpen(grant: BreakGlassGrant): boolean {
   return grant.openedAtMs !== null && grant.ended === null;
 }
 
-/** A grant in the form for a supervisor. */
+/** A grant as a member sends it to its supervisor, which enforces its expiry. */
 export interface GuardedGrant {
   readonly id: string;
   readonly role: string;
   readonly address: string;
   readonly durationMs: number;
-  /** By the wall clock, which can only end it earlier. */
+  /**
+   * The expiry by the wall clock. The wall clock can only end the grant earlier than `durationMs`, never
+   * later.
+   */
   readonly expiresAtMs: number;
-  /** The cluster state says that it has ended. */
+  /** True if the cluster state records that the grant has ended. */
   readonly isOver: boolean;
-  /** How long the member has known the grant. A supervisor that learns of it now subtracts this. */
+  /**
+   * How long the member has known the grant to be open. A supervisor that receives the grant for the first
+   * time subtracts this time from the duration.
+   */
   readonly knownMs: number;
 }
 
@@ -86,24 +104,24 @@ export interface GuardedStatus {
   readonly role: string;
   readonly durationMs: number;
   readonly expiresAtMs: number;
-  /** Null: the grant is over. */
+  /** The time until the grant expires on this host. Null if the grant is over. */
   readonly remainingMs: number | null;
-  /** Why it is over. Null: it is not. */
+  /** Why the grant is over. Null if it is not over. */
   readonly why: string | null;
 }
 
-/** A break-glass role in PostgreSQL. */
+/** A break-glass role as it exists in PostgreSQL. */
 export interface BreakGlassRole {
   readonly name: string;
-  /** It may log in, and is a superuser. */
+  /** True if the role may log in and is a superuser. */
   readonly isOpen: boolean;
-  /** Null: its password has no expiry. */
+  /** The role's `VALID UNTIL`. Null if its password does not expire. */
   readonly validUntilMs: number | null;
 }
 
 /** A member's report about break-glass access on its host. */
 export interface BreakGlassStatus {
   readonly grants: readonly GuardedStatus[];
-  /** What prevents it from following the cluster state. Null: nothing. */
+  /** What prevents the member from applying the grants of the cluster state. Null if nothing does. */
   readonly problem: string | null;
 }

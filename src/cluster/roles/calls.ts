@@ -1,8 +1,9 @@
+/** The calls about roles and databases that one member can make to another. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import { ENDING_MS_MAX, type Ended } from "../pooler/renewal.ts";
 import type { DeclaredReport, ObjectNames } from "./catalog.ts";
 
-/** Whether a member has the declared roles and databases. */
+/** Asks a member whether its server has the declared roles and databases. */
 export const DECLARED_REPORT = hostCall({
   method: "declared-report",
   deadlineMs: 3_000,
@@ -10,7 +11,7 @@ export const DECLARED_REPORT = hostCall({
   answer: trusted<DeclaredReport>,
 });
 
-/** The names on a member's server, and in one of its databases. */
+/** Asks a member for the names of the objects on its server, and in one of its databases. */
 export const OBJECT_NAMES = hostCall({
   method: "object-names",
   deadlineMs: 3_000,
@@ -18,13 +19,13 @@ export const OBJECT_NAMES = hostCall({
   answer: trusted<ObjectNames>,
 });
 
-/** Of the sessions of some roles on one server. */
+/** The result of terminating the sessions of some roles on one server. */
 export interface EndedSessions extends Ended {
-  /** The server has one of the roles. Null: it does not run. */
+  /** True if at least one of the roles exists on the server. Null if the server is not running. */
   readonly isKnown: boolean | null;
 }
 
-/** Ends the sessions that some roles have on a member's server. */
+/** Terminates the sessions that some roles have on a member's server. */
 export const END_SESSIONS = hostCall({
   method: "end-sessions",
   deadlineMs: ENDING_MS_MAX + 5_000,

@@ -1,4 +1,7 @@
-/** Roles and databases in a server's catalogs, and the statements that change them, as data. */
+/**
+ * The types for roles and databases as they are read from a server's catalogs, and for the statements that
+ * change them.
+ */
 import type { Result } from "../../base/result.ts";
 import type { OwnPlace } from "../replication/logical-replication.ts";
 import type { ObservedPublications, PublicationStatement } from "../replication/publications.ts";
@@ -13,16 +16,19 @@ import type {
 import type { RoleFlag } from "./declared.ts";
 import type { MadeKind, ObjectKind } from "./grants.ts";
 
-/** The result of a cheap look. */
+/** The result of a cheap query that detects changes in the catalogs of roles and databases. */
 export interface CatalogGlance {
-  /** Equal as long as nothing has changed. */
+  /** A value that stays the same as long as those catalogs do not change. */
   readonly fingerprint: string;
-  /** By the server's clock, which `VALID UNTIL` uses: UTC with milliseconds, as `Date.toISOString` writes it. */
+  /**
+   * The time by the server's clock, which is the clock that `VALID UNTIL` uses. It is in UTC with
+   * milliseconds, as `Date.toISOString` writes it.
+   */
   readonly now: string;
 }
 
 export interface ObservedCatalog {
-  /** As of a glance. */
+  /** The time by the server's clock, in the same format as `CatalogGlance.now`. */
   readonly now: string;
   /** PostgreSQL's major version. */
   readonly major: number;
@@ -32,82 +38,110 @@ export interface ObservedCatalog {
   readonly databases: ReadonlyMap<string, ObservedDatabase>;
 }
 
-/** Roles with their privileges. */
+/** Maps each role's name to its privileges on one object. */
 export type ObservedPrivileges = ReadonlyMap<string, ReadonlySet<string>>;
 
 export interface ObservedDatabase {
   readonly oid: number;
   readonly owner: string;
   readonly encoding: string;
-  /** Of collation. A declared locale applies to all categories. */
+  /** The database's collation (`datcollate`). A declared locale applies to all locale categories. */
   readonly locale: string;
   readonly connectionLimit: number;
   readonly settings: ReadonlyMap<string, string>;
   readonly privileges: ObservedPrivileges;
-  /** Null: it was not read. */
+  /** The contents of the database. Null if they were not read. */
   readonly inside: ObservedInside | null;
 }
 
+/** The objects inside one database, which can be read only over a connection to that database. */
 export interface ObservedInside {
   readonly extensions: ReadonlyMap<string, Readonly<{ oid: number; version: string; schema: string }>>;
-  /** Installed on the host, by name. */
+  /** The extensions that are installed on the host and so can be created, by name. */
   readonly available: ReadonlyMap<string, { readonly isTrusted: boolean }>;
   readonly schemas: ReadonlyMap<string, { readonly owner: string; readonly privileges: ObservedPrivileges }>;
-  /** By schema, for the requested ones. */
+  /** The objects in each schema that the query asked for, by the schema's name. */
   readonly objects: ReadonlyMap<string, Readonly<Record<ObjectKind, readonly ObservedObject[]>>>;
-  /** By the role that creates objects, for the requested ones. */
+  /**
+   * The default privileges of each role that the query asked for, by the name of the role that creates the
+   * objects.
+   */
   readonly defaults: ReadonlyMap<string, ObservedDefaults>;
-  /** Absent: nothing of it is declared. */
+  /**
+   * The state of logical replication. Absent if the database declares no publication, subscription or logical
+   * slot.
+   */
   readonly logical?: ObservedLogical;
 }
 
-/** Declared publications, subscriptions and logical slots, by name, as far as they exist. */
+/**
+ * The state on the server of a database's declared publications, subscriptions and logical slots. The maps
+ * contain, by name, those that exist.
+ */
 export interface ObservedLogical {
+  /** The socket directory and the port on which this server listens. */
   readonly place: OwnPlace;
   readonly publications: ObservedPublications;
+  /**
+   * The publications and tables from which guacamole judges whether published tables have a replica identity.
+   */
   readonly identities: ObservedIdentities;
   readonly subscriptions: ReadonlyMap<string, ObservedSubscription>;
-  /** All of the server. */
+  /** The replication slots of the whole server, not only those of this database. */
   readonly slots: readonly PublisherSlot[];
-  /** Those of all its subscriptions. `isOwn`: the publisher is this cluster. */
+  /**
+   * The slots that the server's subscriptions use, in all databases. `isOwn` is true if the publisher is this
+   * cluster.
+   */
   readonly subscribedSlots: readonly { readonly slot: string; readonly isOwn: boolean }[];
-  /** Of slots that were created once (`slotMark`). */
+  /** The replication origins which record that a declared slot was created once (`slotMark`). */
   readonly slotMarks: ReadonlySet<string>;
-  /** By subscription. */
+  /**
+   * What each subscription's publisher reported, or why it could not be asked, by the subscription's name.
+   */
   readonly publishers: ReadonlyMap<string, Result<ObservedPublisher, string>>;
 }
 
 export interface ObservedObject extends ObjectName {
   readonly owner: string;
   readonly privileges: ObservedPrivileges;
-  /** It runs with its owner's rights, or is in an untrusted language. */
+  /**
+   * True for a function that runs with its owner's rights (`SECURITY DEFINER`), or that is written in an
+   * untrusted language.
+   */
   readonly isDangerous: boolean;
 }
 
 export interface ObjectName {
   readonly name: string;
-  /** For a function its argument types, as PostgreSQL writes them; for a column its name, while `name` is the table. Otherwise null. */
+  /**
+   * For a function, its argument types as PostgreSQL writes them. For a column, the column's name, while
+   * `name` is the table's name. Null for other objects.
+   */
   readonly detail: string | null;
 }
 
-/** Default privileges on the objects that a role creates. */
+/** The default privileges on the objects that a role creates. */
 export interface ObservedDefaults {
   readonly everywhere: Readonly<Record<MadeKind, ObservedPrivileges>>;
-  /** For single schemas, in addition. */
+  /** The additional default privileges in single schemas, by the schema's name. */
   readonly schemas: ReadonlyMap<string, Readonly<Partial<Record<MadeKind, ObservedPrivileges>>>>;
 }
 
 export interface ObservedRole extends Readonly<Record<RoleFlag, boolean>> {
   readonly oid: number;
   readonly connectionLimit: number;
-  /** UTC with milliseconds. Null: no expiry. */
+  /** The role's `VALID UNTIL`, in UTC with milliseconds. Null if the password does not expire. */
   readonly validUntil: string | null;
-  /** As in `pg_authid`. Null: none. */
+  /** The password hash as in `pg_authid`. Null if the role has no password. */
   readonly password: string | null;
-  /** The roles that this one is a member of. A membership can occur several times, with different grantors. */
+  /**
+   * The memberships of this role in other roles. A membership can occur several times, with different
+   * grantors.
+   */
   readonly memberOf: readonly ObservedMembership[];
   readonly settings: ReadonlyMap<string, string>;
-  /** By database. */
+  /** The role's settings in single databases, by the database's name. */
   readonly databaseSettings: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
@@ -117,17 +151,17 @@ export interface ObservedMembership {
   readonly grantor: string;
 }
 
-/** Attributes of a role that one statement can change. */
+/** The attributes of a role that one statement can change. */
 export interface RoleAttributes extends Partial<Readonly<Record<RoleFlag, boolean>>> {
   readonly connectionLimit?: number;
   readonly validUntil?: string | null;
   readonly password?: string | null;
 }
 
-/** A statement before it becomes SQL. */
+/** A statement as data, before it is rendered as SQL. */
 export type CatalogStatement = RoleStatement | DatabaseStatement | InsideStatement | LogicalStatement;
 
-/** Changes of a role. */
+/** A statement that changes a role. */
 export type RoleStatement =
   | { readonly kind: "create-role"; readonly role: string; readonly attributes: RoleAttributes }
   | { readonly kind: "alter-role"; readonly role: string; readonly attributes: RoleAttributes }
@@ -142,22 +176,24 @@ export type RoleStatement =
       readonly kind: "revoke-role";
       readonly role: string;
       readonly member: string;
-      /** The grantor of the membership. Null: before PostgreSQL 16 there is only one. */
+      /**
+       * The grantor of the membership. Null before PostgreSQL 16, where a membership has only one grantor.
+       */
       readonly grantor: string | null;
-      /** The role stays a member, but may not add others any more. */
+      /** If true, only the `ADMIN OPTION` is revoked, and the role stays a member. */
       readonly isAdminOnly: boolean;
     }
   | {
       readonly kind: "set-role";
       readonly role: string;
-      /** Null: in every database. */
+      /** The database in which the setting applies. Null if it applies in every database. */
       readonly database: string | null;
       readonly name: string;
-      /** Null: the setting is removed. */
+      /** The new value, or null to remove the setting. */
       readonly value: string | null;
     };
 
-/** Changes of a database from outside. */
+/** A statement that changes a database without connecting to it. */
 export type DatabaseStatement =
   | {
       readonly kind: "create-database";
@@ -183,7 +219,7 @@ export type DatabaseStatement =
       readonly privileges: readonly string[];
     };
 
-/** Changes over a connection to that database. */
+/** A statement that runs over a connection to the database named in `inside`. */
 export type InsideStatement =
   | {
       readonly kind: "create-schema" | "own-schema";
@@ -231,7 +267,7 @@ export type InsideStatement =
   | {
       readonly kind: "grant-default" | "revoke-default";
       readonly inside: string;
-      /** Null: in all of them. */
+      /** The schema in which the default privileges apply. Null if they apply in all schemas. */
       readonly schema: string | null;
       readonly creator: string;
       readonly objects: MadeKind;
@@ -239,59 +275,73 @@ export type InsideStatement =
       readonly privileges: readonly string[];
     };
 
-/** Changes of logical replication, over a connection to that database. */
+/**
+ * A statement that changes logical replication. It runs over a connection to the database named in `inside`.
+ */
 export type LogicalStatement = PublicationStatement | SubscriptionStatement | SlotStatement;
 
-/** Whether it changes a publication, a subscription or a logical slot. */
+/** Checks whether a statement changes a publication, a subscription or a logical slot. */
 export function isLogicalStatement(statement: CatalogStatement): statement is LogicalStatement {
   return "inside" in statement && /-(?:publication|subscription|logical-slot)$/.test(statement.kind);
 }
 
 /** Why a statement failed. */
 export interface CatalogFailure {
-  /** It may succeed later: something was in the way. */
+  /**
+   * True if the failure is temporary, for example because of a lock, so that the statement may succeed later.
+   */
   readonly isPassing: boolean;
   /** PostgreSQL's own message, without any secret. */
   readonly message: string;
 }
 
-/** The object of a declaration. */
+/** The role or database to which a declaration refers. */
 export interface DeclaredItem {
   readonly kind: "role" | "database";
   readonly name: string;
 }
 
-/** Why a declaration is not in force on the primary. */
+/** Why a declaration is not in effect on the primary. */
 export interface DeclaredProblem extends DeclaredItem {
   /**
-   * `impossible`: PostgreSQL refuses it; `drift`: somebody changed it, and the policy is to report only; `pending`: it will be tried
-   * again.
+   * With `impossible`, the declaration cannot be carried out, for example because PostgreSQL refuses it. With
+   * `drift`, the server differs from the declaration, and the difference is only reported. With `pending`,
+   * guacamole will try again.
    */
   readonly state: "impossible" | "drift" | "pending";
-  /** One sentence or more. */
+  /** The explanation, in one or more sentences. */
   readonly reason: string;
-  /** Which part of it, such as `publication orders`. Absent: no part of its own. */
+  /**
+   * The affected part of the declaration, such as `publication orders`. Absent if the problem concerns no
+   * particular part.
+   */
   readonly what?: string;
 }
 
-/** A change by hand that was reverted. */
+/** A manual change that guacamole has reverted. */
 export interface CorrectedDrift extends DeclaredItem {
+  /** The part of the declaration that differed. */
   readonly what: string;
-  /** By the wall clock of the primary's host. */
+  /** When the change was reverted, by the wall clock of the primary's host. */
   readonly atMs: number;
 }
 
-/** The result of the last look of the primary's member. */
+/**
+ * The result of the last comparison of the declarations with the catalogs, which the primary's member makes.
+ */
 export interface DeclaredReport {
-  /** The revision of the declaration that was compared. Null: none yet. */
+  /** The revision of the declarations that was compared. Null if no comparison has finished yet. */
   readonly revision: number | null;
-  /** Every other declaration is in force. */
+  /** The declarations that are not in effect. Every other declaration is in effect. */
   readonly problems: readonly DeclaredProblem[];
-  /** The latest ones, oldest first. */
+  /** The latest reverted changes, oldest first. */
   readonly corrected: readonly CorrectedDrift[];
 }
 
-/** The names on a server, by kind. `schema` and `extension` are those of one database, and absent if it was not read. */
+/**
+ * The names of the objects on a server, by kind. `schema` and `extension` refer to one database, and are
+ * absent if that database was not read.
+ */
 export type ObjectNames = Readonly<
   Partial<Record<"role" | "database" | "schema" | "extension" | "available extension", string[]>>
 >;

@@ -1,4 +1,4 @@
-/** Checks of declared databases that need no server. */
+/** Validates and merges the declarations of databases, as far as that is possible without a server. */
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { POOLER_DATABASE } from "../pooler/pooler-access.ts";
@@ -21,14 +21,14 @@ const LOCALE = /^[A-Za-z0-9_.@-]{1,64}$/;
 const CONNECTIONS_MAX = 262_143;
 const ENTRIES_MAX = 200;
 
-/** Why no database with this name can be declared, in a sentence. Null: it can. */
+/** Returns why no database with this name can be declared, or null if the name is allowed. */
 export function validateDatabaseName(name: string): string | null {
   if (name === "template0") return "it is PostgreSQL's own template, and cannot be changed";
   if (name === POOLER_DATABASE) return "it is reserved for guacamole, whose poolers look up logins there";
   return validateName(name);
 }
 
-/** What is wrong with a declaration, in a sentence. Null: nothing that can be found without a server. */
+/** Returns what is wrong with a database's declaration, or null if no error can be found without a server. */
 export function validateDatabase(name: string, database: DatabaseFields): string | null {
   const { isAbsent, isTrusted: _, connectionLimit = -1, encoding = "UTF8", locale = "C", ...rest } = database;
   if (isAbsent === true) {
@@ -79,11 +79,12 @@ function validateSchemaName(name: string, isForExtension = false): string | null
 }
 
 /**
- * The parts of a declaration that need `admin`, as far as its text shows. Empty: none.
+ * Returns the parts of a declaration that need the scope `admin`, as far as the declaration itself shows
+ * that.
  *
- * Only `admin` adds, changes or drops a subscription, so each one that is declared is trusted, whatever `isTrusted` says of the rest.
- *
- * @param present the declaration that it replaces.
+ * Only `admin` can add, change or drop a subscription. So every declared subscription is trusted, even if the
+ * database's declaration lacks `isTrusted`.
+ * @param present the declaration that `database` replaces.
  */
 export function guardedDatabaseParts(
   name: string,
@@ -97,12 +98,16 @@ export function guardedDatabaseParts(
   return [
     ...(OWN_DATABASES.has(name) ? ["this database"] : []),
     ...guardedSettings([database.settings ?? {}]),
-    // PostgreSQL connects to another server for them, and stores what comes with a superuser's rights.
+    // A subscription needs `admin`, because PostgreSQL connects to another server for it, and stores the
+    // received data with a superuser's rights.
     ...changed.map(([subscription]) => `subscription ${subscription}`),
   ];
 }
 
-/** Named fields replace the present ones, maps entry by entry. Everything else stays. */
+/**
+ * Merges a change into the present declaration. Each field of the change replaces the present value, and maps
+ * are merged entry by entry. All other fields stay as they are.
+ */
 export function mergedDatabase(present: DatabaseFields | null, change: DatabaseFields): DatabaseFields {
   if (change.isAbsent === true || present === null || present.isAbsent === true) return change;
   const { isTrusted: _, settings, extensions, schemas, privileges, defaultPrivileges, ...more } = present;
@@ -124,7 +129,11 @@ export function mergedDatabase(present: DatabaseFields | null, change: DatabaseF
 
 type Subscriptions = NonNullable<DatabaseFields["subscriptions"]>;
 
-/** A masked password, or none, stands for the present one, if the publisher's role is the same. */
+/**
+ * Returns the changed subscriptions with their passwords filled in. A masked or missing password stands for
+ * the present password, provided that the subscription names a publisher's hosts and still connects as the
+ * same role.
+ */
 export function mergedPasswords(present: Subscriptions = {}, change: Subscriptions = {}): Subscriptions {
   return Object.fromEntries(
     Object.entries(change).map(([name, spec]) => {

@@ -1,17 +1,18 @@
-/** Checks of declared privileges that need no server. */
+/** Validates declared privileges, as far as that is possible without a server. */
 import { validateName, validateRoleName } from "./check-role.ts";
 import { type DatabaseSpec, EVERYBODY, type SchemaSpec } from "./declared.ts";
 import { type DefaultGrants, EVERY_OBJECT, MADE_KINDS, OBJECT_KINDS } from "./grants.ts";
 
 const ENTRIES_MAX = 200;
+/** The length limit for a function's name with its argument types, or a table's name with a column. */
 const DETAILED_BYTES_MAX = 2_000;
 
-/** Why a role with this name cannot own a declared object, in a sentence. Null: it can. */
+/** Returns why a role with this name cannot own a declared object, or null if it can. */
 export function validateOwner(name: string): string | null {
   return name === "postgres" ? null : validateRoleName(name);
 }
 
-/** What is wrong with the roles that get privileges, in a sentence. Null: nothing. */
+/** Returns what is wrong with the names of the roles that receive privileges, or null if they are valid. */
 export function validateGrantees(privileges: Readonly<Record<string, unknown>> = {}): string | null {
   const names = Object.keys(privileges);
   if (names.length > ENTRIES_MAX) return `privileges has more than ${ENTRIES_MAX} entries`;
@@ -22,7 +23,7 @@ export function validateGrantees(privileges: Readonly<Record<string, unknown>> =
   return null;
 }
 
-/** What is wrong with the privileges in a schema, in a sentence. Null: nothing. */
+/** Returns what is wrong with the privileges on the objects in a schema, or null if they are valid. */
 export function validateSchemaGrants(schema: SchemaSpec): string | null {
   for (const kind of OBJECT_KINDS) {
     const entries = Object.entries(schema[kind] ?? {});
@@ -45,7 +46,7 @@ function validateObjectName(kind: string, name: string): string | null {
   );
 }
 
-/** What is wrong with default privileges, in a sentence. Null: nothing. */
+/** Returns what is wrong with declared default privileges, or null if they are valid. */
 export function validateDefaultGrants(defaults: DatabaseSpec["defaultPrivileges"] = {}): string | null {
   const creators = Object.entries(defaults);
   if (creators.length > ENTRIES_MAX) return `defaultPrivileges has more than ${ENTRIES_MAX} entries`;

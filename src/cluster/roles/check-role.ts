@@ -1,4 +1,4 @@
-/** Checks of declared roles that need no server. */
+/** Validates and merges the declarations of roles, as far as that is possible without a server. */
 
 import { hasControls } from "../../base/plain-text.ts";
 import { isScramVerifier } from "../../base/scram.ts";
@@ -10,11 +10,11 @@ import { POWERFUL_ROLES, POWERS, type RoleSettings, type RoleSpec } from "./decl
 
 type RoleFields = Omit<RoleSpec, "since">;
 
-/** PostgreSQL's default (NAMEDATALEN). */
+/** The longest name that PostgreSQL accepts with its default `NAMEDATALEN`. */
 const NAME_BYTES_MAX = 63;
 const CONNECTIONS_MAX = 262_143;
 const ENTRIES_MAX = 200;
-/** These words have another meaning in place of a role's name. */
+/** The SQL keywords that have another meaning where a role's name is expected. */
 const RESERVED: ReadonlySet<string> = new Set([
   "public",
   "none",
@@ -22,13 +22,13 @@ const RESERVED: ReadonlySet<string> = new Set([
   "current_user",
   "session_user",
 ]);
-/** They would change a session's identity at its start. */
+/** The parameters that would change a session's role when the session starts. */
 const IDENTITIES: ReadonlySet<string> = new Set(["role", "session_authorization"]);
 
 /** PostgreSQL's superuser, which guacamole itself uses. */
 export const SUPERUSER = "postgres";
 
-/** Why no role with this name can be declared, in a sentence. Null: it can. */
+/** Returns why no role with this name can be declared, or null if the name is allowed. */
 export function validateRoleName(name: string): string | null {
   if (name === SUPERUSER) return "it is the superuser as which guacamole itself connects";
   if (name === REPLICATION_ROLE || name.startsWith("guacamole"))
@@ -38,7 +38,7 @@ export function validateRoleName(name: string): string | null {
   return validateName(name);
 }
 
-/** Why PostgreSQL accepts no such name. Null: it does. */
+/** Returns why a name cannot be used for an object in PostgreSQL, or null if it can. */
 export function validateName(name: string): string | null {
   if (name === "" || name === "__proto__") return "the name is empty or reserved";
   if (new TextEncoder().encode(name).length > NAME_BYTES_MAX)
@@ -46,7 +46,7 @@ export function validateName(name: string): string | null {
   return hasControls(name) ? "it contains control characters" : null;
 }
 
-/** What is wrong with a declaration, in a sentence. Null: nothing that can be found without a server. */
+/** Returns what is wrong with a role's declaration, or null if no error can be found without a server. */
 export function validateRole(role: RoleFields): string | null {
   const { isAbsent, isOnce, isTrusted: _, logins: __, password, connectionLimit = -1, ...rest } = role;
   if (isAbsent === true) {
@@ -69,7 +69,7 @@ function validateMemberships({ memberOf = {} }: RoleFields): string | null {
   if (names.length > ENTRIES_MAX) return `memberOf has more than ${ENTRIES_MAX} entries`;
   for (const name of names) {
     if (memberOf[name] === "none") continue;
-    // Membership in PostgreSQL's own roles can be granted.
+    // PostgreSQL's predefined roles cannot be declared, but membership in them can be granted.
     const flaw = name.startsWith("pg_") ? validateName(name) : validateRoleName(name);
     if (flaw !== null) return `memberOf '${name.slice(0, 80)}': ${flaw}`;
   }
@@ -86,7 +86,7 @@ function validateDatabaseSettings({ databaseSettings = {} }: RoleFields): string
   return null;
 }
 
-/** What is wrong with settings of a role or a database, in a sentence. */
+/** Returns what is wrong with the settings of a role or a database, or null if they are valid. */
 export function validateSettings(settings: RoleSettings): string | null {
   const names = Object.keys(settings);
   if (names.length > ENTRIES_MAX) return `settings has more than ${ENTRIES_MAX} entries`;
@@ -101,7 +101,10 @@ export function validateSettings(settings: RoleSettings): string | null {
   return null;
 }
 
-/** The parts of a declaration that need `admin`, as far as its text shows. Empty: none. */
+/**
+ * Returns the parts of a role's declaration that need the scope `admin`, as far as the declaration itself
+ * shows that.
+ */
 export function guardedParts(role: RoleFields): readonly string[] {
   const flags = POWERS.filter((flag) => role[flag] === true);
   const roles = Object.entries(role.memberOf ?? {}).flatMap(([name, membership]) =>
@@ -111,7 +114,7 @@ export function guardedParts(role: RoleFields): readonly string[] {
   return [...flags, ...roles, ...guardedSettings(all)];
 }
 
-/** The settings that need `admin`: those that run programs, load code or hide damage. */
+/** Returns the settings that need the scope `admin`, because they run programs, load code or hide damage. */
 export function guardedSettings(all: readonly RoleSettings[]): readonly string[] {
   const names = all.flatMap((settings) =>
     Object.entries(settings).flatMap(([name, value]) =>
@@ -121,7 +124,10 @@ export function guardedSettings(all: readonly RoleSettings[]): readonly string[]
   return [...new Set(names)].map((name) => `settings ${name}`);
 }
 
-/** Named fields replace the present ones, maps entry by entry. All other fields stay. */
+/**
+ * Merges a change into the present declaration. Each field of the change replaces the present value, and maps
+ * are merged entry by entry. All other fields stay as they are.
+ */
 export function mergedRole(present: RoleSpec | null, change: RoleFields): RoleFields {
   if (change.isAbsent === true || present === null || present.isAbsent === true) return change;
   const { since: _, isTrusted: __, logins: ___, memberOf, settings, databaseSettings, ...kept } = present;
@@ -137,7 +143,10 @@ export function mergedRole(present: RoleSpec | null, change: RoleFields): RoleFi
   };
 }
 
-/** Merges two maps, under their field's name. Nothing if both are empty. */
+/**
+ * Merges two maps, and returns the result as the field `key` of an object that can be spread. The object is
+ * empty if both maps are empty.
+ */
 export function mergedMap<T>(
   key: string,
   present: Readonly<Record<string, T>> | undefined,

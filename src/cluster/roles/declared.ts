@@ -1,3 +1,7 @@
+/**
+ * Declares the part of the spec that lists the roles and databases which guacamole manages. The primary's
+ * member compares these declarations with PostgreSQL's catalogs, and creates, changes or drops the objects.
+ */
 import { byName } from "../../base/records.ts";
 import type {
   LogicalSlotSpec,
@@ -7,28 +11,37 @@ import type {
 import { type DefaultGrants, MADE_KINDS, type ObjectGrants } from "./grants.ts";
 
 /**
- * The declared roles and databases (`roadmap/0007-declared-roles.md`). Attributes that a declaration does not name
- * stay as they are on the server.
+ * The declared roles and databases (`roadmap/0007-declared-roles.md`). Attributes that a declaration does not
+ * name stay as they are on the server.
  */
 export interface DeclaredSpec {
-  /** The generation of the last change. The primary's member reports the revision that it has compared. */
+  /**
+   * The generation of the spec in which the declarations last changed. The primary's member reports which
+   * revision it has compared with the catalogs.
+   */
   readonly revision: number;
-  /** `report`: manual changes are only reported. Absent: they are reverted. */
+  /** With `report`, manual changes on the server are only reported. If absent, they are reverted. */
   readonly drift?: "report";
-  /** By name. */
+  /** The declared roles, by name. */
   readonly roles?: Readonly<Record<string, RoleSpec>>;
   readonly databases?: Readonly<Record<string, DatabaseSpec>>;
 }
 
 /** The declaration of a role. */
 export interface RoleSpec {
-  /** The generation of the last change. */
+  /** The generation of the spec in which this declaration last changed. */
   readonly since: number;
-  /** The declaration was made with the scope `admin`, so it may give or change the rights of a superuser. */
+  /**
+   * Set if the declaration was made with the scope `admin`, so that it may give or change the rights of a
+   * superuser.
+   */
   readonly isTrusted?: true;
-  /** The role is to be dropped. The declaration has no other fields then. */
+  /** Set if the role is to be dropped. The declaration then sets no attributes. */
   readonly isAbsent?: true;
-  /** A command has ordered the drop, so it means one role, and a later role of that name stays. From feature level 8 on. */
+  /**
+   * Set if the drop was requested explicitly by name, not by a spec file. The drop then refers to one
+   * particular role, and a later role of that name is not dropped. Needs feature level 8.
+   */
   readonly isOnce?: true;
   readonly login?: boolean;
   readonly superuser?: boolean;
@@ -37,41 +50,64 @@ export interface RoleSpec {
   readonly replication?: boolean;
   readonly bypassrls?: boolean;
   readonly inherit?: boolean;
-  /** -1: no limit. */
+  /** The role's `CONNECTION LIMIT`, or -1 for no limit. */
   readonly connectionLimit?: number;
-  /** UTC with milliseconds, as `Date.toISOString` writes it. Null: no expiry. */
+  /**
+   * The role's `VALID UNTIL`, in UTC with milliseconds, as `Date.toISOString` writes it. Null if the password
+   * does not expire.
+   */
   readonly validUntil?: string | null;
-  /** A SCRAM verifier (`base/scram.ts`), never a password. Null: no password, so nobody can log in with one. */
+  /**
+   * A SCRAM verifier (`base/scram.ts`), never a plain-text password. With null the role has no password, so
+   * nobody can log in with one.
+   */
   readonly password?: string | null;
-  /** By the other role's name. */
+  /** The role's memberships, by the name of the other role. */
   readonly memberOf?: Readonly<Record<string, Membership>>;
-  /** By parameter. Null: the role has no value of its own. */
+  /**
+   * The role's settings, by the parameter's name. A null value means that the role has no value of its own
+   * for that parameter.
+   */
   readonly settings?: RoleSettings;
-  /** Settings of this role in single databases, by the database's name. */
+  /** The settings of this role in single databases, by the database's name. */
   readonly databaseSettings?: Readonly<Record<string, RoleSettings>>;
-  /** Password rotation: the role has two logins, so that an old and a new password work at the same time. */
+  /**
+   * Enables password rotation, in which the role has two login roles, so that an old and a new password work
+   * at the same time.
+   */
   readonly rotation?: RotationSpec;
-  /** Set by the first rotation: which login has the newest password. */
+  /**
+   * The state of the password rotation, such as which login has the newest password. It is set by the first
+   * rotation.
+   */
   readonly logins?: LoginPair;
 }
 
-/** The fields that a request can declare. The other fields of a `RoleSpec` are guacamole's own notes. */
+/** The fields that a request can declare. guacamole sets the other fields of a `RoleSpec` itself. */
 export type RoleField = Exclude<keyof RoleSpec, "since" | "isTrusted" | "isAbsent" | "isOnce" | "logins">;
 export type DatabaseField = Exclude<keyof DatabaseSpec, "since" | "isTrusted" | "isAbsent">;
 
-/** The role itself, or one of its two logins. */
+/**
+ * One of the roles with which a rotated role's clients log in: the role itself (`self`), or one of its two
+ * logins.
+ */
 export type Login = "self" | "a" | "b";
 
-/** The state of the rotation. Only a rotation changes it, and no other declaration of the role. */
+/**
+ * The state of a role's password rotation. Only a rotation changes it. Other changes of the role's
+ * declaration do not.
+ */
 export interface LoginPair {
-  /** The login with the newest password, which does not expire. */
+  /** The login that has the newest password. That password does not expire. */
   readonly newest: Exclude<Login, "self">;
   /**
-   * The previous login, whose password works until this time: UTC with milliseconds, as `Date.toISOString` writes it.
+   * The previous login, and the time until which its password works. The time is in UTC with milliseconds, as
+   * `Date.toISOString` writes it.
    */
   readonly previous: { readonly login: Login; readonly until: string };
   /**
-   * These names make `secrets.ts` mask the values. Absent: the login keeps the password that it has on the server.
+   * The SCRAM verifier of each login. `secrets.ts` masks these three fields by their names. If a field is
+   * absent, that login keeps the password that it has on the server.
    */
   readonly selfVerifier?: string;
   readonly aVerifier?: string;
@@ -80,33 +116,39 @@ export interface LoginPair {
 
 /** The settings of the password rotation. */
 export interface RotationSpec {
-  /** How long the previous password works if a rotation names no time. */
+  /** How long the previous password keeps working if the request for a rotation specifies no time. */
   readonly overlapSeconds: number;
 }
 
 /** The declaration of a database. */
 export interface DatabaseSpec {
-  /** See `RoleSpec`. */
+  /** `since` and `isTrusted` have the same meaning as in `RoleSpec`. */
   readonly since: number;
   readonly isTrusted?: true;
-  /** The database is to be dropped. The declaration has no other fields then. */
+  /** Set if the database is to be dropped. The declaration then needs no other fields. */
   readonly isAbsent?: true;
   readonly owner?: string;
-  /** Used when the database is created. Encoding and locale of an existing database cannot be changed. */
+  /**
+   * `template`, `encoding` and `locale` are used when the database is created. The encoding and locale of an
+   * existing database cannot be changed.
+   */
   readonly template?: string;
   readonly encoding?: string;
   readonly locale?: string;
-  /** -1: no limit. */
+  /** The database's `CONNECTION LIMIT`, or -1 for no limit. */
   readonly connectionLimit?: number;
   readonly settings?: RoleSettings;
-  /** By name. Null: the extension is to be dropped. */
+  /** The extensions, by name. A null value means that the extension is to be dropped. */
   readonly extensions?: Readonly<Record<string, ExtensionSpec | null>>;
   readonly schemas?: Readonly<Record<string, SchemaSpec | null>>;
-  /** By role (`public`: every role): exactly these privileges. */
+  /** The exact privileges on the database for each listed role. The name `public` stands for every role. */
   readonly privileges?: Readonly<Record<string, readonly DatabasePrivilege[]>>;
-  /** Default privileges in all schemas, by the role that creates the objects. */
+  /** The default privileges in all schemas, by the role that creates the objects. */
   readonly defaultPrivileges?: Readonly<Record<string, DefaultGrants>>;
-  /** By name. Null: it is dropped. */
+  /**
+   * The publications, by name. In this map and the next two, a null value means that the object is to be
+   * dropped.
+   */
   readonly publications?: Readonly<Record<string, PublicationSpec | null>>;
   readonly subscriptions?: Readonly<Record<string, SubscriptionSpec | null>>;
   readonly logicalSlots?: Readonly<Record<string, LogicalSlotSpec | null>>;
@@ -125,7 +167,10 @@ export interface SchemaSpec {
   readonly functions?: ObjectGrants;
   readonly types?: ObjectGrants;
   readonly columns?: ObjectGrants;
-  /** Default privileges in this schema, by the role that creates the objects. They add to those for all schemas. */
+  /**
+   * The default privileges in this schema, by the role that creates the objects. They add to the default
+   * privileges for all schemas.
+   */
   readonly defaultPrivileges?: Readonly<Record<string, DefaultGrants>>;
 }
 
@@ -134,18 +179,20 @@ export type DatabasePrivilege = (typeof DATABASE_PRIVILEGES)[number];
 export const SCHEMA_PRIVILEGES = ["usage", "create"] as const;
 export type SchemaPrivilege = (typeof SCHEMA_PRIVILEGES)[number];
 
-/** PostgreSQL's name for every role, in privileges. */
+/** The name that stands for every role in PostgreSQL's privileges. */
 export const EVERYBODY = "public";
 
-/** Guacamole or every new database depends on these, so declaring them needs `admin`. */
+/** The databases on which guacamole or every new database depends. Declaring them needs the scope `admin`. */
 export const OWN_DATABASES: ReadonlySet<string> = new Set(["postgres", "template1"]);
 
-/** `admin`: can also add other members. */
+/**
+ * A role's membership in another role. `admin` means `WITH ADMIN OPTION`, and `none` revokes the membership.
+ */
 export type Membership = "member" | "admin" | "none";
 
 export type RoleSettings = Readonly<Record<string, string | null>>;
 
-/** Attributes of a role that are on or off. */
+/** The attributes of a role that are either on or off. */
 export const ROLE_FLAGS = [
   "login",
   "superuser",
@@ -158,10 +205,13 @@ export const ROLE_FLAGS = [
 
 export type RoleFlag = (typeof ROLE_FLAGS)[number];
 
-/** Attributes that give the rights of a superuser, or bypass privileges. Only `admin` may give them. */
+/**
+ * The attributes that give the rights of a superuser, or bypass privileges. Only a caller with the scope
+ * `admin` may give them.
+ */
 export const POWERS: readonly RoleFlag[] = ["superuser", "createrole", "replication", "bypassrls"];
 
-/** PostgreSQL's predefined roles whose members have such rights. */
+/** PostgreSQL's predefined roles whose members have rights like a superuser's, or bypass privileges. */
 export const POWERFUL_ROLES: ReadonlySet<string> = new Set([
   "pg_checkpoint",
   "pg_create_subscription",
@@ -172,24 +222,42 @@ export const POWERFUL_ROLES: ReadonlySet<string> = new Set([
   "pg_write_server_files",
 ]);
 
-/** Roles on the server with the rights of a superuser, each with the roles that it is a member of. Null: unknown. */
+/**
+ * Maps each role on the server that has the rights of a superuser to the roles of which it is a member. Null
+ * if these roles are not known.
+ */
 export type PowerfulRoles = Readonly<Record<string, readonly string[]>> | null;
 
-/** The maximum number of declarations, because each member keeps all of them in memory and in every snapshot. */
+/**
+ * The maximum number of declarations. They are limited because each member holds all of them in memory and in
+ * every snapshot.
+ */
 export const DECLARED_MAX = 20_000;
 
-/** Several changes of a declaration. Null removes an entry: then the role or database is no longer declared. */
+/**
+ * A set of changes to the declarations. A null value removes an entry, so that the role or database is not
+ * managed any more.
+ */
 export interface DeclaredChanges {
   readonly roles?: Readonly<Record<string, Omit<RoleSpec, "since"> | null>>;
   readonly databases?: Readonly<Record<string, Omit<DatabaseSpec, "since"> | null>>;
   readonly drift?: "correct" | "report";
-  /** Somebody has asked for this one drop by name: it takes whatever has that name now, also if it was carried out before. */
+  /**
+   * Set if a caller has explicitly requested this one drop by name. The drop then applies to whichever object
+   * has that name at present, even if an earlier drop of that name was already carried out.
+   */
   readonly isOrder?: true;
-  /** An operator accepts what this subscription has missed by a restore. */
+  /**
+   * A subscription that a restore has paused, and for which an operator accepts the loss of the changes that
+   * it has missed.
+   */
   readonly resumes?: { readonly database: string; readonly name: string };
 }
 
-/** The declaration after a change, with this `revision`. Empty parts are left out; null: nothing is declared. */
+/**
+ * Returns the declarations after a change, with this `revision`. Empty parts are omitted, and the result is
+ * null if nothing is declared.
+ */
 export function changedDeclaration(
   present: DeclaredSpec | undefined,
   changes: DeclaredChanges,
@@ -215,7 +283,7 @@ function changed<Spec extends object>(
   const names = Object.keys(changes);
   if (names.length === 0) return Object.keys(present).length === 0 ? null : present;
   const after = new Map(Object.entries(present));
-  // Keeps the order of thousands of entries if only some of them change.
+  // If no name is new, the entries are still sorted, so thousands of them need not be sorted again.
   const isOrdered = names.every((name) => after.has(name));
   for (const name of names) {
     const spec = changes[name] ?? null;
@@ -226,24 +294,27 @@ function changed<Spec extends object>(
   return Object.fromEntries(isOrdered ? after : [...after].sort(byName));
 }
 
-/** How many roles and databases are declared. */
+/** Returns how many roles and databases are declared. */
 export function countDeclared(declared: DeclaredSpec | null): number {
   return Object.keys(declared?.roles ?? {}).length + Object.keys(declared?.databases ?? {}).length;
 }
 
-/** The declaration of a role. Null: there is none. A role may be called `constructor`. */
+/**
+ * Returns the declaration of a role, or null if there is none. Only own properties are read, because a role
+ * may be called `constructor`.
+ */
 export function roleSpecOf(declared: DeclaredSpec | undefined, name: string): RoleSpec | null {
   const roles = declared?.roles ?? {};
   return Object.hasOwn(roles, name) ? (roles[name] ?? null) : null;
 }
 
-/** The declaration of a database. Null: there is none. */
+/** Returns the declaration of a database, or null if there is none. */
 export function databaseSpecOf(declared: DeclaredSpec | undefined, name: string): DatabaseSpec | null {
   const databases = declared?.databases ?? {};
   return Object.hasOwn(databases, name) ? (databases[name] ?? null) : null;
 }
 
-/** The declared logical slots that are to exist, with their databases. */
+/** Returns the declared logical slots that are to exist, with their databases. */
 export function declaredLogicalSlots(
   declared: DeclaredSpec | undefined,
 ): readonly { readonly name: string; readonly database: string }[] {
@@ -252,21 +323,24 @@ export function declaredLogicalSlots(
   );
 }
 
-/** What must be read from a database to compare it with its declaration. */
+/** What must be read from inside a database to compare the database with its declaration. */
 export interface InsideQuestion {
-  /** Extensions whose availability on the host matters. */
+  /** The extensions for which to check whether they are available on the host. */
   readonly extensions: readonly string[];
-  /** Schemas whose objects' privileges matter. */
+  /** The schemas for whose objects the privileges must be read. */
   readonly schemas: readonly string[];
-  /** Roles whose default privileges matter. */
+  /** The roles whose default privileges must be read. */
   readonly creators: readonly string[];
-  /** Schemas whose column privileges matter. Others are left out, because there can be many columns. */
+  /**
+   * The schemas whose column privileges must be read. Other schemas are omitted, because there can be many
+   * columns.
+   */
   readonly columnsIn: readonly string[];
-  /** Absent: no logical replication is declared. */
+  /** The declared logical replication. Absent if the database declares none. */
   readonly logical?: Pick<DatabaseSpec, "publications" | "subscriptions" | "logicalSlots">;
 }
 
-/** The databases whose contents are declared. */
+/** Returns what must be read from each database whose contents are declared, by the database's name. */
 export function insideQuestions({ databases = {} }: DeclaredSpec): ReadonlyMap<string, InsideQuestion> {
   return new Map(
     Object.entries(databases).flatMap(([name, spec]) => {

@@ -1,47 +1,67 @@
 /**
- * A declared drop outlives its object, and a name can come back: by a restore, or because somebody loads a dump. So the cluster state
- * says which object each drop means, before that object is dropped (`roadmap/0007-declared-roles.md`).
+ * Ties each declared drop to one particular object (`roadmap/0007-declared-roles.md`).
+ *
+ * A drop stays in the spec after its object is gone, and the object's name can come back, through a restore
+ * or because someone loads a dump. So the cluster state records the OID of the object (the drop's target)
+ * before that object is dropped. A later object of the same name is then not dropped.
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { DeclaredSpec } from "./declared.ts";
 import { loginName } from "./login-pair.ts";
 
-/** By `DeclaredDrop.key`: the OID of the object; 0: there was no such role. Null: the drop takes nothing any more. */
+/**
+ * Maps each `DeclaredDrop.key` to the OID of the object to drop. The OID is 0 if a role of that name did not
+ * exist. Null means that the drop is disabled, and removes nothing.
+ */
 export type DropTargets = Readonly<Record<string, number | null>>;
 
-/** The first few names, and how many more there are. */
+/** The roles that were dropped: `names` lists the first few, and `unnamed` is the number of further roles. */
 export type DroppedRoles = { readonly names: string; readonly unnamed: number };
 
-/** An order to drop something. */
+/** A declaration that an object is to be dropped. */
 export interface DeclaredDrop {
   readonly key: string;
+  /** The kind of object that is dropped. */
   readonly sort: "role" | "database" | "extension" | "schema" | "publication" | "subscription";
   readonly name: string;
-  /** The database that has the object. Null: the whole server has it. */
+  /**
+   * The database that contains the object. Null for a role or a database, which belong to the whole server.
+   */
   readonly inside: string | null;
-  /** As in `RoleSpec`. */
+  /** Set if the drop refers to one particular role, as in `RoleSpec`. */
   readonly isOnce?: true;
 }
 
-/** From here on the cluster state has the targets. */
+/** The feature level from which the cluster state records the targets of drops. */
 export const DROP_TARGETS_LEVEL = 7;
 
-/** Objects that can hold data. The drop of any other object fails if it has contents. */
+/**
+ * Checks whether dropping the object can destroy data. The drop of any other kind of object fails if the
+ * object has contents.
+ */
 export function holdsData({ sort }: DeclaredDrop): boolean {
   return sort === "database" || sort === "extension";
 }
 
-/** Whether the drop leaves a later object of the same name. */
+/**
+ * Checks whether the drop refers to one particular object, so that a later object of the same name is not
+ * dropped.
+ */
 export function meansOneObject(drop: DeclaredDrop): boolean {
   return holdsData(drop) || drop.isOnce === true;
 }
 
-/** Names the object of a drop, whenever that was declared. */
+/**
+ * Returns a key that identifies the drop's object by kind, name and database, regardless of when the drop was
+ * declared.
+ */
 export function placeOfDrop({ sort, name, inside }: DeclaredDrop): string {
   return JSON.stringify([sort, name, inside]);
 }
 
-/** The drop with this key, and the revision that has declared it. That is 0 inside a database. */
+/**
+ * Parses a drop's key. `since` is the revision that declared the drop, or 0 for an object inside a database.
+ */
 export function dropOf(key: string): DeclaredDrop & { readonly since: number } {
   const [sort, name, last] = parseJson(key) as [DeclaredDrop["sort"], string, string | number];
   return {
@@ -53,8 +73,8 @@ export function dropOf(key: string): DeclaredDrop & { readonly since: number } {
 }
 
 /**
- * All drops of a declaration. The drop of a role or a database has a new key each time it is declared. A drop inside a database is not
- * renewed by a change of that database's other fields.
+ * Lists all drops in the declarations. The drop of a role or a database gets a new key each time it is
+ * declared. The drop of an object inside a database keeps its key when the database's other fields change.
  */
 export function declaredDrops({ roles = {}, databases = {} }: Partial<DeclaredSpec> = {}): DeclaredDrop[] {
   const drop = (sort: DeclaredDrop["sort"], name: string, inside: string | null, since = 0) => ({

@@ -1,13 +1,19 @@
-/** Privileges on objects in schemas: names that declarations, catalogs and statements share. */
+/**
+ * The kinds of objects in schemas and their privileges, as they are named in declarations, catalogs and
+ * statements alike.
+ */
 
 /**
- * Kinds of objects that roles create. Tables include views and foreign tables; functions include procedures and aggregates; types
- * include domains.
+ * The kinds of objects that roles create, and that can have default privileges. Tables include views and
+ * foreign tables, functions include procedures and aggregates, and types include domains.
  */
 export const MADE_KINDS = ["tables", "sequences", "functions", "types"] as const;
 export type MadeKind = (typeof MADE_KINDS)[number];
 
-/** Kinds of objects in a schema. Columns come after tables, because PostgreSQL revokes column privileges together with the table's. */
+/**
+ * All kinds of objects in a schema that can have privileges. Columns come after tables, because PostgreSQL
+ * revokes column privileges together with the table's privileges.
+ */
 export const OBJECT_KINDS = [...MADE_KINDS, "columns"] as const;
 export type ObjectKind = (typeof OBJECT_KINDS)[number];
 
@@ -33,23 +39,30 @@ export type ObjectPrivilege =
   | (typeof TYPE_PRIVILEGES)[number]
   | (typeof COLUMN_PRIVILEGES)[number];
 
-/** By role (`public`: everybody): exactly these privileges. */
+/** The exact privileges of each listed role. The name `public` stands for every role. */
 export type Grants = Readonly<Record<string, readonly ObjectPrivilege[]>>;
 
 /**
- * By the name of an object. `*` means every object, except for roles with an entry for that object's name. A function's name can have
- * its argument types (`total(integer, text)`); without them it means every function of that name. A column is `orders(total)`; `orders`
- * means every column of that table.
+ * Maps an object's name to the privileges on it.
+ *
+ * - `*` means every object, except that an entry for an object's name overrides `*` for the roles that it
+ *   lists.
+ * - A function's name can include its argument types, as in `total(integer, text)`. Without them it means
+ *   every function of that name.
+ * - A column is written `orders(total)`, and `orders` means every column of that table.
  */
 export type ObjectGrants = Readonly<Record<string, Grants>>;
 
-/** The privileges of roles on all future objects. */
+/** The privileges that roles get on all objects that are created in the future. */
 export type DefaultGrants = Readonly<Partial<Record<MadeKind, Grants>>>;
 
-/** Every object in the schema. */
+/** The name that stands for every object in the schema. */
 export const EVERY_OBJECT = "*";
 
-/** A function's name with its types, or a table's name with a column, as PostgreSQL writes it. */
+/**
+ * Normalizes the spacing in a function's name with its argument types, or in a table's name with a column, to
+ * the form that PostgreSQL writes.
+ */
 export function detailedKey(text: string): string {
   return text
     .trim()
@@ -60,7 +73,10 @@ export function detailedKey(text: string): string {
 
 type Tree = { readonly [key: string]: Tree | readonly string[] };
 
-/** Privileges after a change: named entries replace the present ones, role by role. */
+/**
+ * Merges a change into the present privileges. Each entry of the change replaces the present entry, role by
+ * role.
+ */
 export function mergedGrants<T extends object>(present: T | undefined, change: T | undefined): T | undefined {
   if (present === undefined || change === undefined) return change ?? present;
   return merged(present as unknown as Tree, change as unknown as Tree) as unknown as T;

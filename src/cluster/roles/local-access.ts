@@ -1,35 +1,40 @@
 import type { MemberId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
 
-/** A record of `guacamole break-glass local` on a host: access started, or ended. */
+/** A record that access through `guacamole break-glass local` has started or ended on a host. */
 export interface LocalAccess {
-  /** Makes the record appear once. */
+  /** A unique id, which ensures that the record is added to the audit trail only once. */
   readonly id: string;
-  /** Shared by start and end. */
+  /** An id that the records of the start and the end of one access share. */
   readonly session: string;
   readonly what: "opened" | "closed";
-  /** The person, as given on the command line. */
+  /**
+   * The person's name: as given on the command line, or else the user who ran `sudo`, or else the system
+   * user.
+   */
   readonly who: string;
-  /** The system user of the command, and who became that user, as far as the system knows. */
+  /** The system user that ran the command, with the user who ran `sudo` if that is known. */
   readonly systemUser: string;
   readonly reason: string;
-  /** By the host's wall clock. */
+  /** The time of the start or the end, by the host's wall clock. */
   readonly atMs: number;
-  /** Of psql, at the end. Null: unknown, or at the start. */
+  /**
+   * The exit code of `psql`, in the record of the end. Null in the record of the start, or if it is unknown.
+   */
   readonly exitCode: number | null;
 }
 
-/** As stored in the cluster state, with the host's member. */
+/** A record as it is stored in the cluster state, with the id of the host's member. */
 export interface NotedLocalAccess extends LocalAccess {
   readonly memberId: MemberId;
 }
 
-/** How many are remembered, to recognise repeated ones. */
+/** How many records the cluster state retains, in order to recognize a record that is reported again. */
 export const LOCAL_ACCESS_KEPT = 100;
 
 const TEXT_MAX = 500;
 
-/** The record in a file. Null: it is none. */
+/** Parses the text of a record's file. Returns null if the text is not a valid record. */
 export function parseLocalAccess(text: string): LocalAccess | null {
   try {
     const { id, session, what, who, systemUser, reason, atMs, exitCode } = parseJson(text) as LocalAccess;

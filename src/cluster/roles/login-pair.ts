@@ -1,6 +1,9 @@
 /**
- * Two roles that take turns as the login of a third, so that two passwords work for a while (`roadmap/0013-login-pairs.md`). The first
- * old login can be the role itself, so a role in use gets its two logins without an outage.
+ * Rotates the password of a role without an outage (`roadmap/0013-login-pairs.md`).
+ *
+ * The role `app` gets two login roles, `app_a` and `app_b`, which receive the new password alternately. After
+ * a rotation, the previous login keeps working for a time, which is called the overlap. At the first rotation
+ * the previous login is the role itself, so a role that is in use gets its two logins without an outage.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import { type DeclaredSpec, type Login, type LoginPair, type RoleSpec, roleSpecOf } from "./declared.ts";
@@ -10,17 +13,23 @@ export const OVERLAP_SECONDS_MAX = 31_536_000;
 
 type RoleFields = Omit<RoleSpec, "since">;
 
-/** The name of a login on the server. */
+/** Returns the name that a login has on the server. */
 export function loginName(role: string, login: Login): string {
   return login === "self" ? role : `${role}_${login}`;
 }
 
-/** Whether the old login still works. Times are compared as texts: all are UTC with milliseconds. */
+/**
+ * Returns whether the previous login still works (`overlapping`). Times can be compared as strings, because
+ * all are in UTC with milliseconds.
+ */
 export function previousState({ previous }: LoginPair, now: string): "overlapping" | "ended" {
   return now < previous.until ? "overlapping" : "ended";
 }
 
-/** The finished overlaps of a declaration, as a text that changes when another one ends. */
+/**
+ * Returns the names of the roles whose overlap has ended, as one string. The string changes when another
+ * overlap ends.
+ */
 export function endedOverlaps({ roles = {} }: DeclaredSpec, now: string): string {
   return Object.entries(roles)
     .filter(([, { logins }]) => logins !== undefined && previousState(logins, now) === "ended")
@@ -29,10 +38,9 @@ export function endedOverlaps({ roles = {} }: DeclaredSpec, now: string): string
 }
 
 /**
- * Gives the new password to the next login, and the old login an end.
- *
- * @param until the end of the old login.
- * @returns an error during an overlap: a third password would end a login that may be in use.
+ * Rotates the password: the next login gets the new verifier, and the previous login gets an expiry.
+ * @param until when the previous login expires.
+ * @returns an error during an overlap, because a third password would end a login that may still be in use.
  */
 export function rotated(
   role: RoleFields,
@@ -43,7 +51,8 @@ export function rotated(
   const { login, password, validUntil, rotation, logins, ...rest } = role;
   const asks = { ...rest, rotation: rotation ?? { overlapSeconds: OVERLAP_SECONDS_DEFAULT } };
   if (logins === undefined) {
-    // A role that could not log in needs no overlap, and an earlier expiry stays.
+    // A role that could not log in needs no overlap. If the role's password expires before `until`, that
+    // earlier expiry stays.
     const ends = login === false ? now : earlier(until, validUntil ?? null);
     const own = typeof password === "string" ? { selfVerifier: password } : {};
     const previous = { login: "self" as const, until: ends };
@@ -56,12 +65,17 @@ export function rotated(
   return ok({ ...asks, logins: { ...kept, newest: next, previous, [`${next}Verifier`]: verifier } });
 }
 
-/** Replaces the newest password, because it was lost. The old login keeps its end. */
+/**
+ * Replaces the newest password, for a user who has lost it. The expiry of the previous login does not change.
+ */
 export function replacedNewest(role: RoleFields, logins: LoginPair, verifier: string): RoleFields {
   return { ...role, logins: { ...logins, [`${logins.newest}Verifier`]: verifier } };
 }
 
-/** Moves the end of the old login. An error if it has ended: that is final. */
+/**
+ * Changes the expiry of the previous login. Returns an error if that login has already expired, because its
+ * expiry is final.
+ */
 export function endingAt(
   role: RoleFields,
   logins: LoginPair,
@@ -72,17 +86,21 @@ export function endingAt(
   return ok({ ...role, logins: { ...logins, previous: { ...logins.previous, until } } });
 }
 
-/** A declaration that does not mention rotations keeps whose turn it is. */
+/**
+ * Carries the state of the rotation over to a new declaration of the role, which cannot set that state
+ * itself. A declaration without `rotation` ends the rotation.
+ */
 export function withLogins(before: RoleFields | null, role: RoleFields): RoleFields {
   const { logins: _, ...rest } = role;
   if (before?.logins === undefined || before.isAbsent === true) return rest;
-  // The logins are dropped with the role, without being named.
+  // A declaration that drops the role retains the rotation's state without the verifiers, so that the logins
+  // are dropped too without being named.
   const { newest, previous } = before.logins;
   if (rest.isAbsent === true) return { ...rest, logins: { newest, previous } };
   return rest.rotation === undefined ? rest : { ...rest, logins: before.logins };
 }
 
-/** What is wrong with the declaration of a rotated role, in a sentence. Null: nothing. */
+/** Returns what is wrong with the declaration of a role with password rotation, or null if it is valid. */
 export function validateRotation(name: string, role: RoleFields): string | null {
   const { rotation, logins, login, password, validUntil, replication } = role;
   if (rotation === undefined) return null;
@@ -98,7 +116,10 @@ export function validateRotation(name: string, role: RoleFields): string | null 
     : null;
 }
 
-/** A login of a rotated role that is also declared separately, in a sentence. Null: there is none. */
+/**
+ * Returns an error message if a login of a rotated role is also declared as a separate role, and null
+ * otherwise.
+ */
 export function validateLoginNames(declared: DeclaredSpec | null): string | null {
   for (const [name, { rotation, logins }] of Object.entries(declared?.roles ?? {})) {
     if (rotation === undefined && logins === undefined) continue;

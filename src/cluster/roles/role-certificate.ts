@@ -1,31 +1,46 @@
-/** The record of a certificate. The private key was never here. */
+/**
+ * The record of a client certificate that was issued for a role. The private key is never part of the cluster
+ * state.
+ */
 export interface RoleCertificate {
-  /** Hexadecimal, as in the certificate. */
+  /** The serial number in hexadecimal, as in the certificate. */
   readonly serial: string;
   readonly role: string;
-  /** SHA-256 of the certificate of its CA, hexadecimal. */
+  /** The SHA-256 fingerprint of the issuing CA's certificate, in hexadecimal. */
   readonly authority: string;
   readonly by: string;
   readonly atMs: number;
   readonly expiresAtMs: number;
-  /** The certificate is refused although it has not expired. Absent: it is valid. */
+  /** Set if the certificate was revoked, so that it is refused even before it expires. */
   readonly revoked?: RoleCertificateRevocation;
-  /** Its CA is not trusted any more. The record stays for a warning, until the role has another certificate. */
+  /**
+   * Set if the certificate's CA is not trusted any more. The record stays as the basis of a warning, until
+   * the role has another certificate.
+   */
   readonly isEnded?: true;
 }
 
-/** For each role, the last one that was issued and has neither expired nor been revoked: the one that its application presumably has. */
+/**
+ * Returns for each role the last issued certificate that has neither expired nor been revoked. That is
+ * presumably the certificate that the role's application uses.
+ */
 export function newestCertificates(all: readonly RoleCertificate[], wallMs: number): RoleCertificate[] {
   const standing = all.filter(({ expiresAtMs, revoked }) => expiresAtMs > wallMs && revoked === undefined);
   return [...new Map(standing.map((each) => [each.role, each])).values()];
 }
 
 export interface RoleCertificateRevocation {
-  /** `ClusterState.revocationCount` at that time. Members report up to which number they are current. */
+  /**
+   * The value of `ClusterState.revocationCount` after this revocation. Members report up to which number they
+   * have applied the revocations.
+   */
   readonly number: number;
   readonly by: string;
   readonly atMs: number;
 }
 
-/** Of those that have not expired. No more are issued, because every certificate must be revocable. */
+/**
+ * The maximum number of certificates that have not expired. No more are issued, because every certificate
+ * must be recorded in order to be revocable.
+ */
 export const ROLE_CERTIFICATES_MAX = 1000;

@@ -1,19 +1,25 @@
-/** Checks of settings for ALTER ROLE and ALTER DATABASE, with a server's parameters. Pure. */
+/**
+ * Validates settings for `ALTER ROLE` and `ALTER DATABASE` against the parameters that a server has reported.
+ * All functions are pure.
+ */
 import { settingNamed } from "../parameters/check-parameters.ts";
 import { normalizeValue } from "../parameters/parameter-value.ts";
 import type { ServerSettings } from "../parameters/server-settings.ts";
 import type { DeclaredChanges, DeclaredSpec, RoleSettings } from "./declared.ts";
 
-/** A new value. */
+/** A new value of a parameter for the sessions of a role or a database. */
 export interface SessionSetting {
   readonly kind: "role" | "database";
-  /** The role or the database. */
+  /** The name of the role or the database. */
   readonly owner: string;
   readonly name: string;
   readonly value: string;
 }
 
-/** The values that a change adds. Earlier ones are not checked again, so they do not prevent the change. */
+/**
+ * Returns the values that a change adds or alters. Unchanged values are not validated again, so they cannot
+ * block the change.
+ */
 export function newSessionSettings(
   present: DeclaredSpec | undefined,
   { roles = {}, databases = {} }: DeclaredChanges,
@@ -44,8 +50,11 @@ function differing(
 }
 
 /**
- * Why PostgreSQL would refuse a value, as the end of a sentence that begins with its name and never repeats the value. Null: no reason
- * is known. Names with a dot belong to libraries, which sessions may load later, or to nobody.
+ * Returns why PostgreSQL would refuse a value, or null if no reason is known. The text continues a sentence
+ * that starts with the parameter's name, and never quotes the value.
+ *
+ * A name with a dot is not checked. It belongs to a library that a session may load later, or is a custom
+ * setting.
  */
 export function validateSessionSetting(
   { name, value }: SessionSetting,

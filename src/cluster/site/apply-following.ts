@@ -1,4 +1,12 @@
-/** A cluster begins to follow a primary elsewhere, keeps track of it, and is promoted. */
+/**
+ * Applies the commands of a standby cluster: starting to replicate from a remote primary (the source),
+ * tracking that source, and being promoted (`roadmap/0025-second-site.md`).
+ *
+ * A standby cluster has no `reign`. Its state is in `following`, where `headId` names the standby leader,
+ * which streams from the source and feeds the other members. Each timeline of the source is a new epoch in
+ * this cluster, so members compare their WAL with the source's history as they do after a failover. A
+ * promotion is a fence (`ending`), followed by the members' pledges and the choice of a successor.
+ */
 
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -23,7 +31,10 @@ import { type Link, NO_STANDING, nextTerm, openOffer, takenFrom } from "./link.t
 import { withSpent } from "./shared-secret.ts";
 import { otherData } from "./site-major.ts";
 
-/** Instead of `initialize`: the head copies the source, and the others copy the head. */
+/**
+ * Initializes the cluster as a standby cluster, in place of `initialize`. The standby leader clones the
+ * source, and the other members clone the standby leader.
+ */
 export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
   const { operationId, headId, systemIdentifier, address, history, from, notices = [] } = change;
   if (state.initialization !== null) return refuse(state, "already-initialized");
@@ -65,7 +76,10 @@ export function follow(state: ClusterState, command: Command, change: ChangeOf<"
   );
 }
 
-/** An operator says where the source is now, or that it counts whatever its history is. */
+/**
+ * Applies an operator's change of the source's hosts or login. With `isAnew`, the source is followed whatever
+ * its history is.
+ */
 export function changeSource(
   state: ClusterState,
   command: Command,
@@ -75,10 +89,11 @@ export function changeSource(
   if (following == null) return refuse(state, "not-following");
   if (following.ending !== null) return refuseFor(state, following.ending.operationId);
   if ((change.source === null) !== (state.link != null)) return refuse(state, "site-linked");
-  // `begin-renewal` is the way to data of another major.
+  // Data of another major version can only be taken over with `begin-renewal`.
   if (change.isAnew === true && otherData(state) !== null) return refuse(state, "stale-operation");
   const { halt: _halt, ...going } = following;
-  // With no timeline in common, every member's WAL is of another history.
+  // This history has no timeline in common with any other, so the WAL of every member is treated as foreign
+  // to the source.
   const history = { timeline: 0 as TimelineId, ancestors: [], mark: null };
   const next =
     change.isAnew === true
@@ -91,7 +106,10 @@ export function changeSource(
   );
 }
 
-/** Another timeline is another epoch: each member compares its WAL with it before it receives any. */
+/**
+ * Records the source's address and history. Another timeline starts a new epoch, in which each member
+ * compares its WAL with that history before it receives more.
+ */
 export function recordSource(
   state: ClusterState,
   command: Command,
@@ -105,7 +123,8 @@ export function recordSource(
     const marked = withMarks(history, marksOf(following.history));
     return accept({ ...state, following: { ...following, address, history: marked } }, told);
   }
-  // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
+  // Two sites that start a timeline at the same position give it the same number. So the other site's report
+  // of the last timeline before its own (`tookFrom`) also limits what is shared.
   const parted = following.address === null ? state.link?.theirs.tookFrom : null;
   const reported = {
     ...history,
@@ -117,7 +136,9 @@ export function recordSource(
     sharedTimeline(following.history, reported),
     parted ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
-  // That covers its last promotion only. Earlier ones show in the marks, and where those were dropped only the first timeline is surely shared.
+  // That report covers only the other site's last promotion. Earlier divergences show in the timelines'
+  // fingerprints. If the fingerprint of the shared timeline has been dropped, only the first timeline is
+  // certain to be shared.
   const isUnproven =
     state.featureLevel >= 7 &&
     parted != null &&
@@ -130,7 +151,10 @@ export function recordSource(
   return accept({ ...state, following: { ...next, history: withMarks(history, known) } }, told);
 }
 
-/** Members stop receiving, and keep what they have. */
+/**
+ * Stops following the source until an operator decides. Members stop receiving WAL, and keep the WAL that
+ * they have.
+ */
 export function haltFollowing(
   state: ClusterState,
   command: Command,
@@ -144,7 +168,10 @@ export function haltFollowing(
   );
 }
 
-/** No commit waits for the head, so another one needs no fence. */
+/**
+ * Makes another member the standby leader. No commit waits for the standby leader, so the change needs no
+ * fence.
+ */
 export function moveHead(state: ClusterState, command: Command, change: ChangeOf<"move-head">): Applied {
   const following = steady(state, change);
   if (following === null) return refuse(state, "stale-epoch");
@@ -156,7 +183,10 @@ export function moveHead(state: ClusterState, command: Command, change: ChangeOf
   );
 }
 
-/** With a loss it may replace a promotion that waits for WAL that no member has any more. */
+/**
+ * Starts the promotion of the standby cluster. A promotion with an accepted loss may replace a running
+ * promotion that waits for WAL which no member has any more.
+ */
 export function beginPromotion(
   state: ClusterState,
   command: Command,
@@ -167,7 +197,8 @@ export function beginPromotion(
   if (following == null) return refuse(state, "not-following");
   if (following.epoch !== change.epoch) return refuse(state, "stale-epoch");
   if (following.ending !== null && loss === null) return refuseFor(state, following.ending.operationId);
-  // The other site starts its primary again by itself, so only its offer proves an end.
+  // A linked site restarts its primary by itself, so only its offer proves that it has stopped writing for
+  // good.
   if (link != null && loss === null) return refuse(state, "site-linked");
   const before =
     following.ending === null
@@ -190,7 +221,10 @@ export function beginPromotion(
   );
 }
 
-/** From here on members pledge. */
+/**
+ * Starts the promotion's operation and sets `ending`, which acts as the fence: from this entry on, members
+ * pledge.
+ */
 export function endFollowing(
   state: ClusterState,
   command: Command,
@@ -212,7 +246,10 @@ export function endFollowing(
   );
 }
 
-/** The state after an appointment, which ends the following if there was any. */
+/**
+ * Returns the state after a successor is appointed. The appointment updates the link to the other site, and
+ * completes the promotion if this was a standby cluster.
+ */
 export function afterFollowing(
   state: ClusterState,
   command: Command,
@@ -226,7 +263,11 @@ export function afterFollowing(
   return { ...logged, following: null };
 }
 
-/** A failover with a loss may go back behind the takeover, and number its timelines from there. */
+/**
+ * Returns the link after a successor is appointed, with the last timeline that both sites share (`tookFrom`).
+ * A failover with a loss may go back to before this site's promotion and number its timelines from there, so
+ * `tookFrom` can decrease.
+ */
 function linkAfter(
   { following = null, featureLevel }: ClusterState,
   link: Link,
@@ -237,9 +278,11 @@ function linkAfter(
   const before = following === null ? link.own.tookFrom : shared;
   const tookFrom = before === null || shared === null ? before : (Math.min(before, shared) as TimelineId);
   const known = following === null ? (link.marks ?? []) : marksOf(following.history);
-  // Until the source is recorded, the history is this site's own.
+  // Until the source is recorded, `history` is this site's own history, so its fingerprints apply up to the
+  // successor's timeline.
   const markedUpTo = (following?.address === null ? start : shared) ?? 0;
-  // The member's later timelines are those that this site had given up.
+  // The successor's timelines after the shared one are those that this site had given up, so their
+  // fingerprints come from the link.
   const givenUp = featureLevel >= 7 ? (link.marks ?? []) : [];
   const marks = [
     ...known.filter(({ timeline }) => timeline <= markedUpTo),
@@ -249,7 +292,10 @@ function linkAfter(
   return { ...link, marks, own: { ...link.own, ...taken } };
 }
 
-/** The newest timeline of the appointed member that the other site has too. It may still have a history that this site had given up. */
+/**
+ * Returns the newest timeline of the successor that the other site has too. The successor may still have a
+ * history that this site had given up.
+ */
 function lastOfSource(
   { theirs }: Link,
   { address, epoch, history, timelines }: Following,
@@ -268,7 +314,10 @@ function lastOfSource(
   return partedAt < 0 ? position.timeline : (chain[partedAt - 1] ?? (0 as TimelineId));
 }
 
-/** A site that gives way compares the marks of its timelines with the other's. */
+/**
+ * Records the fingerprint of the primary's timeline in the link. If this site is demoted later, it compares
+ * the fingerprints of its timelines with those of the other site.
+ */
 export function withOwnMark(
   state: ClusterState,
   { timeline, mark }: ChangeOf<"record-lineage">,
@@ -279,11 +328,16 @@ export function withOwnMark(
   return { ...state, link: { ...link, marks: [...earlier, { timeline, mark }].slice(-MARKS_MAX) } };
 }
 
-/** The survivor's supervisor may know later epochs than its state, so the source is recorded again in one above them all. */
+/**
+ * Adjusts a standby cluster's state after `guacamole recover`. The surviving member's supervisor may know
+ * later epochs than its cluster state does, so the source has to be recorded again in an epoch above all of
+ * them.
+ */
 export function recoverFollowing(state: ClusterState, command: Command): ClusterState {
   const { following, link } = state;
   if (following == null) return state;
-  // The lost members may have refused it, and then the other site has gone on.
+  // An open offer of the other site is treated as refused. The lost members may have refused it, and then the
+  // other site has resumed writing.
   const refused = Math.max(link?.own.refused ?? 0, link?.theirs.offer?.term ?? 0);
   const next = withoutSource(state, command, following);
   return {
@@ -293,7 +347,10 @@ export function recoverFollowing(state: ClusterState, command: Command): Cluster
   };
 }
 
-/** Never with a link: the other site may have heard of the promotion. */
+/**
+ * Aborts a promotion. That is refused if there is a link, because the other site may already have learned of
+ * the promotion.
+ */
 export function abortPromotion(
   state: ClusterState,
   command: Command,
@@ -310,7 +367,7 @@ export function abortPromotion(
   );
 }
 
-/** A new epoch, in which nobody receives WAL until the source is recorded again. */
+/** Starts a new epoch, in which no member receives WAL until the source is recorded again. */
 export function withoutSource(state: ClusterState, command: Command, following: Following): Following {
   const { epoch, history } = following;
   const timelines =
@@ -334,6 +391,9 @@ function anotherEpoch(
   return { ...following, epoch: followingEpoch(state, following.epoch), sinceMs: command.atMs };
 }
 
+/**
+ * Returns the standby cluster's state if it is still in this epoch and is not being promoted, or else null.
+ */
 function steady({ following }: ClusterState, { epoch }: { readonly epoch: number }): Following | null {
   return following?.epoch === epoch && following.ending === null ? following : null;
 }

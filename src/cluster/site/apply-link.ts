@@ -1,4 +1,17 @@
-/** The link between two sites, and the handover from one to the other (`roadmap/0025-second-site.md`). */
+/**
+ * Applies the commands for the link between two sites, and for a site switchover (`handover`) from site A to
+ * site B (`roadmap/0025-second-site.md`):
+ * 1. `begin-handover`: A stops its primary cleanly, and fences its epoch.
+ * 2. `cede`: A commits an offer with the position of its last WAL record, and from then on appoints no
+ *    successor.
+ * 3. `take-offer` or `refuse-offer`: B commits one of the two, and only the first applies. After taking the
+ *    offer, B promotes one of its members.
+ * 4. `hear-site`: A commits B's report. It then follows B, or after a refusal appoints a primary of its own.
+ *
+ * The two sites never acknowledge commits at the same time unless an operator accepts a loss, because A
+ * resumes only after a refusal, which excludes that B takes the offer. Each change of the writing site has a
+ * number, its term. The site with the lower term is demoted as soon as it learns of the higher one.
+ */
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
@@ -21,7 +34,10 @@ import { isSpent, withSpent } from "./shared-secret.ts";
 import { otherData, withoutWayBack } from "./site-major.ts";
 import { withoutLink, withoutSuperseded } from "./unlinked.ts";
 
-/** A cluster has one link, and only one with a primary makes it, so links form no circle. One that nobody has used is replaced. */
+/**
+ * Creates the link that a standby cluster can then use. A cluster has at most one link, and only a cluster
+ * with a primary creates one, so links form no cycle. A link that no site has used yet is replaced.
+ */
 export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): Applied {
   if (state.link?.other != null) return refuse(state, "site-linked");
   if (state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
@@ -42,7 +58,7 @@ export function addLink(state: ClusterState, command: Command, change: ChangeOf<
   return accept({ ...state, link }, event(command, "site.link-added", {}));
 }
 
-/** The link stays with the first cluster that has used it. */
+/** Records the other site's addresses and CAs. The link stays bound to the first cluster that has used it. */
 export function updateLink(
   state: ClusterState,
   command: Command,
@@ -52,7 +68,8 @@ export function updateLink(
   if (link?.id !== linkId) return refuse(state, "link-unknown");
   const isAnother = link.other !== null && (link.other.clusterId !== other.clusterId || secret !== undefined);
   if (isAnother || other.clusterId === state.clusterId) return refuse(state, "site-linked");
-  // The upgrade's checks have asked no site.
+  // No site may start to use the link during a major upgrade or its rollback window, because the upgrade's
+  // checks have not considered another site.
   if (link.other === null && state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
   if (link.other === null && state.wayBack != null) return refuse(state, "way-back-open");
   const told = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
@@ -61,7 +78,10 @@ export function updateLink(
   return accept({ ...spent, link: { ...used, other, secret: secret ?? link.secret } }, ...told);
 }
 
-/** Only a site that writes gives the link up: one that follows or has ceded would forget that the other may write. */
+/**
+ * Removes the link. Only a site that writes may do that: a site that follows or has made an offer would
+ * forget that the other site may be writing.
+ */
 export function removeLink(state: ClusterState, command: Command, change: ChangeOf<"remove-link">): Applied {
   const { link } = state;
   if (link?.id !== change.linkId) return refuse(state, "link-unknown");
@@ -75,7 +95,10 @@ export function removeLink(state: ClusterState, command: Command, change: Change
   );
 }
 
-/** Acts on what the other site has committed: gives way if it has taken over, and goes on if it has refused. */
+/**
+ * Records what the other site has committed, and acts on it. This site is demoted if the other site has taken
+ * over, and resumes writing if the other site has refused the offer.
+ */
 export function hearSite(state: ClusterState, command: Command, change: ChangeOf<"hear-site">): Applied {
   if (state.link?.id !== change.linkId) return refuse(state, "link-unknown");
   const link = { ...state.link, theirs: withReport(state.link.theirs, change.report) };
@@ -91,7 +114,10 @@ export function hearSite(state: ClusterState, command: Command, change: ChangeOf
   );
 }
 
-/** The primary stops at once, and every member keeps the WAL that the other site lacks. */
+/**
+ * Turns this site into a standby cluster. The primary stops at once, and every member preserves the WAL that
+ * the other site lacks.
+ */
 function giveWay(state: ClusterState, command: Command, link: Link): Applied {
   const { own, theirs } = link;
   const site = link.other?.name ?? "";
@@ -116,7 +142,8 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
     (refusesStaleReads(state.spec) || rulesOf(state.reign).some(({ isLeased }) => isLeased === true));
   const leased = mayHoldLease ? { leasedId: before.headId } : {};
   const handed = isPlanned && own.offer?.slots !== undefined ? { handedSlots: own.offer.slots } : {};
-  // The other site's operators decide about paused subscriptions now, and the marks in the data tell of that.
+  // The pause of subscriptions is dropped from the state. The other site's operators decide about paused
+  // subscriptions from now on, and the replication origins in the data show their decisions.
   const { restorePause: _, ...unpaused } = withoutUpgrade(told);
   return accept(
     {
@@ -136,7 +163,10 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
   );
 }
 
-/** Each host then keeps the data that is the cluster's, and removes the other. */
+/**
+ * Drops a major upgrade and its rollback window from the state. Each host then keeps the data directory that
+ * belongs to the cluster, and removes the other one.
+ */
 function withoutUpgrade(state: ClusterState): ClusterState {
   const { upgrade, wayBack } = state;
   if (upgrade == null && wayBack == null) return state;
@@ -147,7 +177,10 @@ function withoutUpgrade(state: ClusterState): ClusterState {
   };
 }
 
-/** The site's own last history, to be compared with the other's. */
+/**
+ * Converts the site's last epoch into the state of a standby cluster, so that the site's own history can be
+ * compared with the other site's.
+ */
 function asFollowed(
   { epoch, primaryId, lineage, appointedAt, timelines }: Reign,
   { marks = [] }: Link,
@@ -167,7 +200,10 @@ function asFollowed(
   };
 }
 
-/** The primary stops as for a switchover to itself. Until `cede`, any obstacle ends the handover here, and the other site knows nothing. */
+/**
+ * Starts a site switchover. The primary stops as it would for a switchover to itself. Until `cede` is
+ * committed, any obstacle aborts the site switchover locally, and the other site knows nothing of it.
+ */
 export function beginHandover(
   state: ClusterState,
   command: Command,
@@ -203,7 +239,7 @@ export function beginHandover(
   );
 }
 
-/** Makes the offer. */
+/** Offers the writes to the other site, with the position of the stopped primary's last WAL record. */
 export function cede(state: ClusterState, command: Command, { epoch, lsn }: ChangeOf<"cede">): Applied {
   const { reign, link, switchover } = state;
   if (reign?.epoch !== epoch || reign.fence === null || reign.lineage === null)
@@ -231,7 +267,10 @@ export function cede(state: ClusterState, command: Command, { epoch, lsn }: Chan
   );
 }
 
-/** Enough members have the other site's last record. */
+/**
+ * Accepts the other site's offer, and starts this site's promotion. The leader proposes this once enough
+ * members have the other site's last WAL record.
+ */
 export function takeOffer(
   state: ClusterState,
   command: Command,
@@ -252,7 +291,7 @@ export function takeOffer(
   });
 }
 
-/** The other site may go on. */
+/** Refuses the other site's offer for good, so that the other site may resume writing. */
 export function refuseOffer(
   state: ClusterState,
   command: Command,
@@ -266,7 +305,10 @@ export function refuseOffer(
   );
 }
 
-/** The term is above the offer's, so a site that has taken it gives way when it hears of this. */
+/**
+ * Lets an operator resume writing on this site without an answer to its offer. The new term is above the
+ * offer's, so a site that has taken the offer is demoted when it learns of this.
+ */
 export function reclaim(
   state: ClusterState,
   command: Command,
@@ -289,7 +331,9 @@ export function reclaim(
     line: line("promotion.begun", { loss }),
   });
   if (!begun.ok) return begun.error;
-  // The other site's subscriptions may have consumed changes meanwhile. A consumer that went on there would skip this site's next ones.
+  // The other site's subscriptions may have consumed changes meanwhile, so this site's subscriptions pause.
+  // The offered logical slots are dropped, because a consumer that has continued on the other site would skip
+  // this site's next changes.
   const { slots } = link.own.offer;
   const restorePause = {
     ...beginPause(state.spec.declared, followingEpoch(state, reign.epoch), command.atMs),
@@ -301,7 +345,10 @@ export function reclaim(
   );
 }
 
-/** The epoch is fenced, so the leader appoints its next primary. */
+/**
+ * Removes this site's offer, and fails the site switchover. The epoch is already fenced, so the leader then
+ * appoints the next primary.
+ */
 function withdrawn(
   state: ClusterState,
   command: Command,

@@ -1,4 +1,7 @@
-/** Declarations and rules on a site that has them from the other one (`mirror.ts`). */
+/**
+ * Applies the declared roles and databases, and the `pg_hba.conf` rules, that a standby cluster copies from
+ * the linked writing site (`mirror.ts`).
+ */
 import type { Epoch, Generation } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
@@ -9,7 +12,9 @@ import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 import { mirrorHashOf, mirrorOf } from "./mirror.ts";
 
-/** One step towards what the writing site has, as a version of this site's spec. */
+/**
+ * Applies one step towards the writing site's declarations and rules, as a new version of this site's spec.
+ */
 export function mirrorSite(state: ClusterState, command: Command, change: ChangeOf<"mirror-site">): Applied {
   const { linkId, generation, step, fromFiles } = change;
   if (state.link?.id !== linkId) return refuse(state, "link-unknown");
@@ -20,9 +25,11 @@ export function mirrorSite(state: ClusterState, command: Command, change: Change
   if ("declares" in step) {
     const applied = changeSpec(state, command, { ...same, spec: state.spec, declares: step.declares });
     if (!applied.outcome.ok || applied.state === null) return applied;
-    // The writing site has put them into effect. What differs in the data was changed by hand, and `drift` decides about that.
+    // The writing site has already put the declarations into effect. Whatever differs in the data was changed
+    // by hand, and the `drift` setting decides about that.
     const inForce = { ...applied.state, declaredInForce: applied.state.generation };
-    // `report` may be the other site's guard after a loss, which has to outlast a handover to this one.
+    // `drift: report` may be the other site's safeguard after a promotion with a loss, and that safeguard has
+    // to survive a site switchover to this site.
     const isUnsure =
       state.featureLevel >= 7 && step.declares.drift === "report" && state.spec.declared?.drift !== "report";
     return { ...applied, state: isUnsure ? { ...inForce, declaredUnsureAtMs: command.atMs } : inForce };
@@ -37,7 +44,10 @@ export function mirrorSite(state: ClusterState, command: Command, change: Change
   return applied.outcome.ok ? applied : { ...applied, state };
 }
 
-/** Refuses a change of what is mirrored: on a site that follows, and on one that hands over, whose successor would not learn of it. */
+/**
+ * Refuses a change of the mirrored parts of the spec on a linked standby cluster. It also does so during a
+ * site switchover, because the other site would not learn of the change.
+ */
 export function unlessMirrored(before: ClusterState, applied: Applied): Applied {
   const isMirroring =
     before.link != null && (before.following != null || before.switchover?.toSite !== undefined);
@@ -47,8 +57,11 @@ export function unlessMirrored(before: ClusterState, applied: Applied): Applied 
 }
 
 /**
- * The part of the state after a promotion with a loss. The data may be newer than the mirrored declarations, or older: a password that was
- * just replaced must not come back, so differences are only reported. Subscriptions would miss what the other site has consumed, so they pause.
+ * Returns the fields of the state that change after a promotion with an accepted loss.
+ *
+ * The data may be newer or older than the mirrored declarations. A password that was just replaced must not
+ * come back, so differences are only reported and not corrected. Subscriptions are paused, because they would
+ * miss the changes that the other site has consumed.
  */
 export function afterForcedPromotion(
   state: ClusterState,

@@ -1,4 +1,8 @@
-/** A site that follows takes data of another major from the linked site: first its head, then the cluster. */
+/**
+ * Applies the commands with which a standby cluster follows a major upgrade of the linked site (a `renewal`).
+ * First the standby leader clones the data of the new major version, and then the entire cluster switches to
+ * that copy.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { archiveDirectoryOf, directoryCommands } from "../backup/archive-setting.ts";
@@ -21,7 +25,10 @@ import { withoutSource } from "./apply-following.ts";
 import type { Following, Renewal } from "./following.ts";
 import { otherData, withOwnData } from "./site-major.ts";
 
-/** Nothing is given up yet: until `renew-site` the cluster has its present data, and can be promoted with it. */
+/**
+ * Lets the standby leader start cloning the new data. Nothing is given up yet: until `renew-site` the cluster
+ * has its present data, and can be promoted with it.
+ */
 export function beginRenewal(
   state: ClusterState,
   command: Command,
@@ -36,7 +43,8 @@ export function beginRenewal(
   return accept(
     {
       ...state,
-      // If this site is promoted meanwhile, the head's copy is data that it has left.
+      // The new system identifier is listed as a former one. If this site is promoted meanwhile, the standby
+      // leader's copy is then recognized as data that the cluster has abandoned.
       formerSystems: formerSystemsAfter(state, renewal.systemIdentifier, state.systemIdentifier),
       following: { ...going, renewal },
     },
@@ -44,7 +52,10 @@ export function beginRenewal(
   );
 }
 
-/** This member has a whole copy. It is the head, and all others copy it. */
+/**
+ * Switches the cluster to the new data, of which this member has a complete copy. The member becomes the
+ * standby leader, and all other members clone it.
+ */
 export function renewSite(
   state: ClusterState,
   command: Command,
@@ -69,7 +80,10 @@ export function renewSite(
   );
 }
 
-/** The cluster with the other site's data, of which no member has any. The epoch stays: the head's copy was made in it. */
+/**
+ * Returns the state in which the cluster has the other site's system identifier, and every member's data is
+ * to be replaced. The epoch does not change, because the standby leader's copy was made in it.
+ */
 export function renewed(state: ClusterState, following: Following, renewal: Renewal): ClusterState {
   const { systemIdentifier, address, history } = renewal;
   const { replacedHistories: _histories, ...rest } = state;
@@ -86,8 +100,10 @@ export function renewed(state: ClusterState, following: Following, renewal: Rene
 }
 
 /**
- * WAL of two majors has the same names. A directory gets a new one inside, and pgBackRest keeps them apart. For commands that somebody
- * wrote, and for a library, no other place is known, so they go, from every layer.
+ * Returns the parameter changes that keep the new major version's WAL apart from the old in the archive,
+ * where both would have the same file names. An archive directory gets a new subdirectory, and pgBackRest
+ * separates the versions by itself. For a user's own command and for an `archive_library` no other location
+ * is known, so they are removed from every layer.
  */
 export function archiveOfMajor(state: ClusterState, major: number): ParameterLayersChange {
   const layers = state.spec.postgres?.parameters ?? {};
@@ -111,7 +127,9 @@ export function archiveOfMajor(state: ClusterState, major: number): ParameterLay
   const ids = state.members.flatMap(({ id, kind }) => (kind === "data" ? [id] : []));
   const left = changedLayers(layers, change, ids);
   if (!ids.some((id) => hasArchiver(layers, id) && !hasArchiver(left, id))) return change;
-  // Without a command a primary would keep all its WAL, until its disk is full. The server's own files may have turned the mode on.
+  // Archiving is turned off, because without a command a primary would keep all its WAL until its disk is
+  // full. An explicit `off` is needed because the server's own configuration files may have turned
+  // `archive_mode` on.
   return changeOf(
     (layer = {}) => ({
       ...withoutArchivers(layer),
@@ -121,13 +139,19 @@ export function archiveOfMajor(state: ClusterState, major: number): ParameterLay
   );
 }
 
-/** As primary. An empty command keeps WAL as a missing one does. */
+/**
+ * Checks whether the member would have an archive command or library as a primary. An empty command retains
+ * WAL just as a missing one does.
+ */
 function hasArchiver(layers: ParameterLayers, id: MemberId): boolean {
   const { archive_command: command, archive_library: library } = parametersOf(layers, id, "primary") ?? {};
   return Boolean(command || library);
 }
 
-/** A command that does nothing names no place, and stays. */
+/**
+ * Returns the changes that remove a layer's `archive_command` and `archive_library`. A pgBackRest command
+ * stays, and so does a command that does nothing, because it names no location.
+ */
 function withoutArchivers({
   archive_command: command = "",
   archive_library: library,

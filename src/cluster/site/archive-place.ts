@@ -1,20 +1,31 @@
-/** Where an `archive_command` puts WAL, as far as its text shows. */
+/** Works out where an `archive_command` stores WAL, as far as the command's text shows. */
 import { directoryInCommand, toolInCommand } from "../backup/archive-setting.ts";
 import type { PgBackRest } from "../backup/backup-tool.ts";
 import { directoryOfPlainCopy } from "../parameters/judge-commands.ts";
 
-/** `isManaged`: `guacamole wal archive` writes it. A stanza's `repository` is null, because WAL goes into all of them. */
+/**
+ * The location of a WAL archive. `isManaged` is true if `guacamole wal archive` writes the directory. A
+ * pgBackRest stanza's `repository` is null, because WAL goes into all repositories.
+ */
 export type ArchivePlace =
   | { readonly kind: "directory"; readonly directory: string; readonly isManaged: boolean }
   | PgBackRest;
 
-/** Stands for the command of a server with an `archive_library`. It shows no place, and no program. */
+/**
+ * A placeholder for the archive command of a server that has an `archive_library`. It reveals neither a
+ * location nor a program.
+ */
 export const BY_LIBRARY = "(archive_library)";
 
-/** Without what the shell or PostgreSQL would replace, but for the file's path. */
+/**
+ * Matches a word in which the shell and PostgreSQL substitute nothing, except for the WAL file's path (`%p`).
+ */
 const PLAIN_WORD = /^(?:[\w./=-]+|'[^'%]*'|--config='[^'%]*'|%p|"%p")$/;
 
-/** Null: it is somebody's own command, of which nothing can be tried without archiving a file. */
+/**
+ * Returns where the command stores WAL. Returns null for a user's own command, which cannot be tested without
+ * archiving a file.
+ */
 export function archivePlaceOf(command: string): ArchivePlace | null {
   const managed = directoryInCommand(command);
   const directory = managed ?? directoryOfPlainCopy(command);
@@ -26,13 +37,17 @@ export function archivePlaceOf(command: string): ArchivePlace | null {
   const [program = "", ...words] = quoted.map((word) => word.replaceAll("'", ""));
   const option = (name: string) => words.find((word) => word.startsWith(name))?.slice(name.length);
   const [stanza, configFile = null] = [option("--stanza="), option("--config=")];
-  // Any other option may name another repository, and a wrapper may do anything.
+  // Only a plain `archive-push` is recognized, because any other option may name another repository, and a
+  // wrapper may do anything.
   const others = words.filter((word) => !/^--(?:stanza|config)=|%p/.test(word));
   if (stanza === undefined || others.join() !== "archive-push" || program.includes("=")) return null;
   return { kind: "pgbackrest", program, stanza, configFile, repository: null };
 }
 
-/** The program that a command begins with. Null: it begins otherwise, perhaps with a key in a variable. */
+/**
+ * Returns the program with which a command starts. Returns null if the command starts with anything else,
+ * such as a variable assignment that may contain a key.
+ */
 export function firstProgramOf(command: string): string | null {
   return /^\s*([\w./][\w./-]*)(?:\s|$)/.exec(command)?.[1] ?? null;
 }

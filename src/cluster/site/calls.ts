@@ -1,20 +1,27 @@
+/** The calls between hosts that standby clusters and site switchovers use. */
 import type { Position } from "../../base/lsn.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { Source, SourceHost, SourcePrimary } from "./following.ts";
 import { FRESH_TRIAL_MS, type HandoverNeeds } from "./readiness.ts";
 import type { SiteTrial, StorageTrial, TRIAL_STEPS, TrialFiles } from "./trials.ts";
 
-/** A source as one host finds it now. */
+/**
+ * What one host currently finds when it probes a source, that is, the remote servers from which a standby
+ * cluster replicates.
+ */
 interface SourceSurvey {
   readonly primary: SourcePrimary | null;
   readonly hosts: readonly SourceHost[];
-  /** Why this host could not follow that primary, each a sentence with its way out. Empty also where there is none. */
+  /**
+   * Why this host could not replicate from that primary, each as a sentence with its remedy. The list is also
+   * empty if no primary was found.
+   */
   readonly objections: readonly string[];
-  /** What would work less well, a sentence each. */
+  /** What would work less well with this source, as one sentence each. */
   readonly notices: readonly string[];
 }
 
-/** Asks every host of a source, which need not be the cluster's yet. */
+/** Makes the called host probe every server of a source. The source need not be the cluster's source yet. */
 export const SURVEY_SOURCE = hostCall({
   method: "survey-source",
   deadlineMs: 15_000,
@@ -22,7 +29,10 @@ export const SURVEY_SOURCE = hostCall({
   answer: trusted<SourceSurvey>,
 });
 
-/** Where a standby's WAL ends now, and whether its last record is the checkpoint of a shutdown. Null: no standby answers there. */
+/**
+ * Returns where a standby's WAL currently ends, and whether its last record is a shutdown checkpoint. The
+ * answer is null if no standby responds on the called host.
+ */
 export const WAL_END = hostCall({
   method: "wal-end",
   deadlineMs: 8_000,
@@ -30,7 +40,7 @@ export const WAL_END = hostCall({
   answer: trusted<(Position & { readonly isShutdown: boolean }) | null>,
 });
 
-/** One step of a trial of the host's archive, and of its place for backups. */
+/** Runs one step of the readiness test of the host's WAL archive and backup storage. */
 export const TRY_STORAGE = hostCall({
   method: "try-storage",
   deadlineMs: 50_000,
@@ -38,7 +48,11 @@ export const TRY_STORAGE = hostCall({
   answer: trusted<StorageTrial>,
 });
 
-/** The leader of a following site tries anew what it would need as the writer; without `needs` it gives its last result. Null: that member tries nothing. */
+/**
+ * Makes the Raft leader of a standby cluster run a new readiness test of what the site would need to accept
+ * writes. Without `needs`, the leader returns its last result. The answer is null if the called member runs
+ * no such tests.
+ */
 export const TRY_SITE = hostCall({
   method: "try-site",
   deadlineMs: FRESH_TRIAL_MS + 1_000,

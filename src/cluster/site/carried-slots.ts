@@ -1,6 +1,7 @@
 /**
- * Logical slots go through a handover (`roadmap/0025-second-site.md`): the following site's head copies them all the time, as a standby of
- * the writing site would. PostgreSQL copies none to the head's own standbys.
+ * Logical slots survive a site switchover (`roadmap/0025-second-site.md`). The standby leader of the standby
+ * cluster synchronizes them continuously, as a standby of the writing site would. PostgreSQL synchronizes no
+ * slots to the standby leader's own standbys.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Observation } from "../observation.ts";
@@ -14,35 +15,50 @@ import {
 } from "../replication/logical-slots.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
-/** The physical slot through which the other site's head streams while it copies logical slots. */
+/**
+ * The physical slot through which the other site's standby leader streams while it synchronizes logical
+ * slots.
+ */
 export const SITE_SLOT = `${MEMBER_SLOT_PREFIX}site`;
 
-/** For so long the head may hold back VACUUM on the other site. Then it stops copying, and PostgreSQL cancels its queries as without slots. */
+/**
+ * How long the standby leader may hold back VACUUM on the other site with `hot_standby_feedback`. After that
+ * it stops synchronizing slots, and PostgreSQL cancels its conflicting queries as it would without slots.
+ */
 export const FEEDBACK_MS_MAX = 300_000;
 
-/** Of so many slots the sites tell each other. */
+/** The most logical slots that the sites report to each other. */
 export const CARRIED_SLOTS_MAX = 1_000;
 
-/** A complete copy, or the slot that it has to catch up with. */
+/**
+ * A logical slot with its positions. It is either a complete copy, or the original that a copy has to catch
+ * up with.
+ */
 export interface PlacedSlot {
   readonly name: string;
   readonly reach: SlotReach;
 }
 
-/** What a following site has of the other one's logical slots. */
+/** The copies that a standby cluster has of the other site's logical slots. */
 export interface SiteCopies {
-  /** Those with which a consumer could go on there. */
+  /** The copies with which a consumer could continue on the standby cluster. */
   readonly slots: readonly PlacedSlot[];
-  /** Why they are missing or stand still, as a clause. Absent: nothing is known to be in the way. */
+  /** Why copies are missing or do not advance, as a clause. Absent if no obstacle is known. */
   readonly problem?: string;
 }
 
-/** Whether this site takes part in it, as the writing or as the following one. */
+/**
+ * Checks whether this site takes part in synchronizing logical slots between sites, as the writing site or as
+ * the standby cluster.
+ */
 export function carriesSlots({ link, featureLevel, spec }: ClusterState): boolean {
   return link?.other != null && featureLevel >= 7 && isLogical(spec);
 }
 
-/** Null: this site does not follow, or copies no slots. */
+/**
+ * Returns the standby leader's copies of logical slots. Returns null if this site is no standby cluster, or
+ * synchronizes no slots.
+ */
 export function copiesOf(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
@@ -60,7 +76,8 @@ export function copiesOf(
       `${why}, and only the standby leader can synchronize slots; if you stop that member, another one becomes the standby leader`,
     );
   const slots = logical?.slots ?? [];
-  // It goes with a restart at the promotion, and all copies with it.
+  // A slot that is not a copy is dropped by a restart at the promotion, and that restart drops all copies
+  // with it.
   const own = slots.find(({ reach, isLost }) => reach === undefined && !isLost);
   if (own !== undefined)
     return none(`has a logical slot ${own.name} of its own, which is dropped when nothing reads it`);
@@ -71,13 +88,16 @@ export function copiesOf(
   };
 }
 
-/** Operators have asked that this standby holds back VACUUM. */
+/**
+ * Checks whether operators have turned on `hot_standby_feedback` for this standby, so that it holds back
+ * VACUUM.
+ */
 export function wantsFeedback({ spec }: ClusterState, id: MemberId): boolean {
   const value = parametersOf(spec.postgres?.parameters, id, "standby")?.["hot_standby_feedback"];
   return /^(?:on|true|yes|1)$/i.test(value ?? "");
 }
 
-/** The slots that outlive their server, with their positions. */
+/** Returns the slots that survive the loss of their server, with their positions. */
 export function placed(slots: readonly LogicalSlot[]): readonly PlacedSlot[] {
   return slots
     .flatMap(({ name, isKept, isLost, reach }) =>
@@ -86,18 +106,22 @@ export function placed(slots: readonly LogicalSlot[]): readonly PlacedSlot[] {
     .slice(0, CARRIED_SLOTS_MAX);
 }
 
-/** The slots with whose offer this site is being promoted. None after a forced promotion. */
+/**
+ * Returns the slots named in the offer with which this site is being promoted. There are none after a forced
+ * promotion.
+ */
 export function takenSlots({ link }: ClusterState): readonly string[] {
   const offer = link?.theirs.offer;
   return link?.own.wasOffered === true && offer?.term === link.own.tookAt ? (offer.slots ?? []) : [];
 }
 
 /**
- * Whether the copy sends nothing again that was confirmed on the slot. PostgreSQL leaves a copy alone while that needs less WAL or fewer
- * rows than its slot, so such a one is as good as it gets.
+ * Checks whether the copy would send nothing again that was confirmed on the original slot. PostgreSQL does
+ * not update a copy that needs less WAL or fewer catalog rows than the original, so such a copy is also
+ * considered caught up.
  */
 export function hasCaughtUp(copy: SlotReach, slot: SlotReach): boolean {
-  // Transaction ids wrap around.
+  // The difference is taken in 32 bits, because transaction ids wrap around.
   const needsFewerRows = ((copy.catalogXmin - slot.catalogXmin) | 0) > 0;
   return copy.confirmedLsn >= slot.confirmedLsn || copy.restartLsn > slot.restartLsn || needsFewerRows;
 }

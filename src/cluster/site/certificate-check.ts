@@ -1,23 +1,35 @@
-/** Whether the clients of the writing site would accept a host of the following one, and it them. */
+/**
+ * Checks whether the clients of the writing site would accept the certificate of a host in the standby
+ * cluster, and whether that host would accept their client certificates.
+ */
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { CertificatesStatus } from "../identity/certificates-status.ts";
 import type { OwnTlsInUse } from "../identity/own-tls.ts";
 import type { Member } from "../member.ts";
 import type { Verdict } from "./trials.ts";
 
-/** What clients of the writing site can rely on. */
+/** What the clients of the writing site can rely on in that site's certificates. */
 export interface CertificateNeeds {
-  /** The CA of the owner's that they trust. Null: the primary shows the cluster's certificate. */
+  /**
+   * The owner's root CA that the clients trust. Null if the primary presents a certificate of the cluster's
+   * own CA.
+   */
   readonly root: { readonly name: string; readonly keyId: string | null } | null;
-  /** Those that the certificates of all its hosts have, beside their own: one of them may be moved to the writing site. */
+  /**
+   * The names that the certificates of all of the site's hosts share, apart from the hosts' own names. Such a
+   * name may be moved to whichever site accepts writes.
+   */
   readonly names: readonly string[];
-  /** The primary's certificate names its host, so its clients can verify that. */
+  /** Whether the primary's certificate names its host, so that clients can verify the host name. */
   readonly isHostNamed: boolean;
-  /** SHA-256 of the owner's CAs whose certificates log clients in. */
+  /** The SHA-256 fingerprints of the owner's CAs that issue the certificates with which clients log in. */
   readonly clientAuthorities: readonly string[];
 }
 
-/** @param all every host that may be primary, the present one first. */
+/**
+ * Derives what clients can rely on from the certificates of the writing site.
+ * @param all every host that may become primary, with the current primary first.
+ */
 export function certificateNeedsOf(
   all: readonly { readonly member: Member; readonly inUse: OwnTlsInUse | undefined }[],
 ): CertificateNeeds {
@@ -39,14 +51,21 @@ function hostOf({ postgresAddress }: Member): string {
   return postgresAddress.replace(/:\d+$/, "").replaceAll(/[[\]]/g, "").toLowerCase();
 }
 
-/** An address has several spellings, and a wildcard stands for one label. */
+/**
+ * Checks whether one of a certificate's names matches the host. An IP address has several spellings, and a
+ * wildcard stands for one label.
+ */
 function covers(names: readonly string[], host: string): boolean {
   const address = parseIpAddress(host)?.join();
   if (address !== undefined) return names.some((name) => parseIpAddress(name)?.join() === address);
   return names.includes(host) || names.includes(host.replace(/^[^.]+/, "*"));
 }
 
-/** `problems` has those that have expired, or are about to. @param needs absent: there is nothing to compare with. */
+/**
+ * Judges whether a host's certificates would suit the clients of the writing site. The host's own `problems`
+ * include certificates that have expired or are about to.
+ * @param needs undefined if there is nothing to compare the certificates with.
+ */
 export function certificateVerdict(
   member: Member,
   { problems, postgres }: CertificatesStatus,
@@ -74,7 +93,7 @@ export function certificateVerdict(
   }
   const common = needs?.names ?? [];
   const missing = names === undefined ? [] : common.filter((name) => !covers(names, name));
-  // Which name clients use is not known, so one of them is enough.
+  // It is not known which name clients use, so any one of the names is enough.
   if (
     needs?.isHostNamed === true &&
     names !== undefined &&

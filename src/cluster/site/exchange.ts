@@ -1,4 +1,7 @@
-/** What two linked sites say to each other (`roadmap/0025-second-site.md`). Request and answer have the same form. */
+/**
+ * Defines the messages that two linked sites exchange (`roadmap/0025-second-site.md`). A request and its
+ * answer have the same form: each carries the sender's report, and acknowledges the receiver's.
+ */
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -17,65 +20,87 @@ import { siteLimitsOf } from "./site-limits.ts";
 import { LINKED_UPGRADE_LEVEL } from "./site-major.ts";
 import type { SiteLimits, SiteTrial } from "./trials.ts";
 
+/** The fields that both a request and an answer carry between linked sites. */
 export interface SiteWord {
   readonly report: SiteReport;
-  /** What the speaker has committed of the listener's reports. */
+  /** The receiver's reports, as far as the sender has committed them. It acknowledges those reports. */
   readonly heard: SiteReport;
   readonly site: OtherSite;
-  /** The speaker leads its cluster. Any other member may be behind. */
+  /** True if the sender is the Raft leader of its cluster. Any other member's state may be out of date. */
   readonly isLeader: boolean;
-  /** Of its primary, or of its head. Null: that does not run, or is not heard. */
+  /**
+   * The WAL position of the sender's primary, or of its standby leader. Null if that server does not run, or
+   * its member is not connected.
+   */
   readonly wal: SiteWal | null;
-  /** Of the speaker's `Mirror`. Null: it follows, so it has none to give. */
+  /**
+   * The hash of the sender's `Mirror`. Null if the sender has no epoch of its own, as in a standby cluster,
+   * and so has no mirror to offer.
+   */
   readonly mirrorHash: string | null;
-  /** Of the listener's logical slots. Absent: the speaker copies none. */
+  /**
+   * The sender's synchronized copies of the receiver's logical slots. Absent if the sender synchronizes no
+   * slots.
+   */
   readonly copies?: SiteCopies;
-  /** Its primary is stopped for a major upgrade or its rollback. */
+  /** Set while the sender's primary is stopped for a major upgrade or its rollback. */
   readonly isUpgrading?: true;
-  /** Absent: no member has told them, or release 0.4.0. */
+  /**
+   * The sender's values of `STANDBY_LIMITS`. Absent if no member has reported them, or the sender runs
+   * release 0.4.0.
+   */
   readonly limits?: SiteLimits;
-  /** Of a site that follows. Absent: it has none yet, or release 0.4.0. */
+  /**
+   * The last readiness test of a sender that is a standby cluster. Absent if it has no result yet, or runs
+   * release 0.4.0.
+   */
   readonly trial?: SiteTrial;
-  /** Of the speaker's cluster. Absent: the speaker runs release 0.4.0. */
+  /** The feature level of the sender's cluster. Absent if the sender runs release 0.4.0. */
   readonly featureLevel?: number;
 }
 
-/** How far a site has WAL. */
+/** The position up to which a site's primary has written WAL, or its standby leader has received WAL. */
 export interface SiteWal {
   readonly timeline: TimelineId;
   readonly lsn: Lsn;
+  /**
+   * `writes` is a primary, `streams` is a standby leader that is receiving WAL, and `waits` is a standby
+   * leader that is not.
+   */
   readonly role: "writes" | "streams" | "waits";
-  /** Of that server's data. Absent: a site of release 0.4.0. */
+  /** The system identifier of the server that has this WAL. Absent if the site runs release 0.4.0. */
   readonly systemIdentifier?: string;
 }
 
 export interface SiteRequest extends SiteWord {
   readonly wantsMirror?: true;
-  /** Asks whether the listener could copy this major after an upgrade. */
+  /**
+   * Asks whether the receiver could clone this PostgreSQL major version after the sender has upgraded to it.
+   */
   readonly upgradeTo?: number;
 }
 
 export interface SiteAnswer extends SiteWord {
-  /** If it was asked for, and the speaker has one to give. */
+  /** Present if the request has `wantsMirror`, and the answering site has an epoch of its own. */
   readonly mirror?: Mirror;
 }
 
 /** Why a member of the other site gave no answer. */
 export interface SiteFailure {
-  /** A clause. */
+  /** The reason, as a clause. */
   readonly why: string;
-  /** It has answered, and does not know the link. */
+  /** True if the member did respond, but does not know the link. */
   readonly isRefusal: boolean;
 }
 
-/** The parts of `Consensus` that a word is made of. */
+/** The parts of `Consensus` from which a message to the other site is built. */
 export interface Speaker {
   readonly state: ClusterState;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly raft: { readonly role: string; readonly isReady: boolean };
 }
 
-/** How the other site reaches this one. */
+/** Describes this site for the other site: its addresses, its CAs and its capabilities. */
 export function siteOf(state: ClusterState): OtherSite {
   const { clusterId, link, name, members } = state;
   return {
@@ -93,20 +118,23 @@ export function siteOf(state: ClusterState): OtherSite {
   };
 }
 
-/** The other site without what this cluster's log cannot have yet. It is heard again after the upgrade. */
+/**
+ * Returns the other site without the fields that this cluster's feature level does not allow in the Raft log
+ * yet. The other site keeps sending those fields, so they are recorded after the upgrade.
+ */
 export function storable(site: OtherSite, featureLevel: number): OtherSite {
   const { sharesPassword: _, ...known } = site;
   return featureLevel >= SHARED_PASSWORD_LEVEL ? site : known;
 }
 
-/** Null: there is no link. */
+/** Builds this site's message to the other site. Returns null if there is no link. */
 export function wordOf(speaker: Speaker): SiteWord | null {
   const { state, raft } = speaker;
   const report = reportOf(state);
   if (report === null || state.link == null) return null;
   const copies = copiesOf(state, speaker.observations);
   const limits = siteLimitsOf(state, speaker.observations);
-  // Only the leader has one.
+  // Only the Raft leader's status has the result of a readiness test.
   const [trial] = [...speaker.observations.values()].flatMap(({ isConnected, status }) =>
     isConnected && state.following != null ? (status.trial ?? []) : [],
   );
@@ -125,7 +153,10 @@ export function wordOf(speaker: Speaker): SiteWord | null {
   };
 }
 
-/** Without the fields that are read only in answers. Each request to a site of release 0.4.0 would have to be sent twice. */
+/**
+ * Removes the fields that are read only in answers. A site of release 0.4.0 refuses unknown fields, so each
+ * request to it would otherwise have to be sent twice.
+ */
 export function asRequest<Request extends SiteRequest>({
   copies: _copies,
   isUpgrading: _isUpgrading,
@@ -137,12 +168,15 @@ export function asRequest<Request extends SiteRequest>({
   return request;
 }
 
-/** From the stop of the primary until one serves again. */
+/** Checks whether a major upgrade is between stopping the primary and having a primary that serves again. */
 export function isPausedForUpgrade({ upgrade }: Pick<ClusterState, "upgrade">): boolean {
   return upgrade != null && !["checking", "rehearsing", "completing"].includes(upgrade.phase);
 }
 
-/** Of this site's primary, or of its head. */
+/**
+ * Returns the WAL position of this site's primary, or of its standby leader. Null if that server is not seen
+ * running.
+ */
 export function walOf({ state, observations }: Pick<Speaker, "state" | "observations">): SiteWal | null {
   const id = state.reign?.primaryId ?? state.following?.headId;
   const seen = id === undefined ? undefined : observations.get(id);
@@ -156,29 +190,34 @@ export function walOf({ state, observations }: Pick<Speaker, "state" | "observat
   return { timeline, lsn, role: isStreaming ? "streams" : "waits", systemIdentifier };
 }
 
-/** Whether `known` has all that the report says. */
+/** Checks whether `known` already contains everything in `report`. */
 export function hasHeard(known: SiteReport, report: SiteReport): boolean {
   return isSameJson(withReport(known, report), known);
 }
 
-/** What is to be committed of the other site's word, the most urgent first. At rest there is nothing. */
+/**
+ * Returns the changes to commit for a message from the other site, the most urgent first. The list is empty
+ * while nothing changes.
+ */
 export function newsIn(
   { id: linkId, theirs, other }: Link,
   { report: said, site: told, isLeader }: SiteWord,
   featureLevel: number,
 ): readonly Change[] {
-  // The other site tells it until it is heard.
+  // Below `LINKED_UPGRADE_LEVEL` the Raft log cannot hold `data`. The other site repeats that field until it
+  // is acknowledged.
   const { data: _data, ...older } = said;
   const report = featureLevel >= LINKED_UPGRADE_LEVEL ? said : older;
   const site = storable(told, featureLevel);
   return [
     ...(hasHeard(theirs, report) ? [] : [{ kind: "hear-site", linkId, report } as const]),
-    // Addresses and CAs have no order by which old ones could be told from new ones.
+    // Addresses and CAs have no version that would distinguish old ones from new ones, so only those from the
+    // other site's leader are recorded.
     ...(!isLeader || isSameJson(other, site) ? [] : [{ kind: "update-link", linkId, other: site } as const]),
   ];
 }
 
-/** The author of the changes that the other site causes here. */
+/** Returns the author that is recorded for changes which the other site causes in this cluster. */
 export function authorOf({ other }: Link): string {
   return `site:${other?.name}`;
 }

@@ -1,16 +1,19 @@
-/** A cluster that follows, in the terms of one that has a primary. */
+/**
+ * Presents the source of a standby cluster as if it were the primary of an epoch, so that the code for
+ * ordinary standbys can be reused.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { synchronousStandbysOf } from "../spec/spec.ts";
 import type { ClusterState, Reign } from "../state.ts";
 import type { Following, Source } from "./following.ts";
 import { LINK_ROLE, type SiteReport } from "./link.ts";
 
-/** Stands for the primary elsewhere. No member has this id. */
+/** The member id that represents the source's primary. No real member has this id. */
 export const SOURCE_ID = "source" as MemberId;
 
 /**
- * The source's timeline as a reign, for the code that makes a standby follow one. It is never stored: whatever needs a primary of this
- * cluster finds `state.reign` null, and rests.
+ * Returns the source's timeline as a `Reign`, for the code that makes a standby follow a primary. The result
+ * is never stored, so all work that needs a primary of this cluster finds `state.reign` null, and stays idle.
  */
 export function followedReign({ spec }: Pick<ClusterState, "spec">, following: Following): Reign {
   const { epoch, sinceMs, address, history, timelines, ending } = following;
@@ -20,7 +23,7 @@ export function followedReign({ spec }: Pick<ClusterState, "spec">, following: F
     appointedAt: null,
     appointedAtWallMs: sinceMs,
     reason: "following",
-    // Standbys carry the rule with which they would begin to reign.
+    // Standbys are configured with the number of synchronous standbys that they would start with as primary.
     cohort: { standbyIds: [], k: synchronousStandbysOf(spec) },
     pendingCohort: null,
     inheritedRules: [],
@@ -31,19 +34,24 @@ export function followedReign({ spec }: Pick<ClusterState, "spec">, following: F
   };
 }
 
-/** The reign whose WAL standbys receive: the cluster's own, or the source's. */
+/**
+ * Returns the epoch whose WAL the standbys receive: the cluster's own, or in a standby cluster the source's.
+ */
 export function reignFollowedBy(state: ClusterState): Reign | null {
   return state.following == null ? state.reign : followedReign(state, state.following);
 }
 
-/** Where the primary is looked for. Null: the cluster does not follow. */
+/**
+ * Returns the hosts and the login with which members search for the source's primary. Null if this is not a
+ * standby cluster.
+ */
 export function sourceOf({ following, link }: ClusterState): Source | null {
   if (following == null) return null;
   if (following.source !== null || link == null) return following.source;
   return { hosts: link.other?.postgresAddresses ?? [], user: LINK_ROLE, password: link.secret, tls: "bound" };
 }
 
-/** What this site tells the other. Null: there is no link. */
+/** Returns the report that this site sends to the linked site. Null if there is no link. */
 export function reportOf({ link, reign, operations }: ClusterState): SiteReport | null {
   if (link == null) return null;
   const isOpening = operations.some(({ kind, status }) => kind === "promotion" && status === "running");

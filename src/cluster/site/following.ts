@@ -1,34 +1,51 @@
-/** A cluster that has no primary of its own, and follows one elsewhere (`roadmap/0025-second-site.md`). */
+/**
+ * Defines the state of a standby cluster: a cluster that has no primary of its own, and replicates from a
+ * remote primary, its source (`roadmap/0025-second-site.md`). One member, the standby leader, streams from
+ * the source, and the other members stream from the standby leader.
+ *
+ * Each timeline of the source is an epoch in the standby cluster. So when the source fails over, every member
+ * compares its WAL with the new history before it receives more, as it does after a failover in its own
+ * cluster.
+ *
+ * Two different timelines can have the same number. A timeline is therefore also identified by a fingerprint
+ * of its first WAL record, which stored and sent fields call a `mark`.
+ */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Ancestor, EpochPosition, TimelineEpoch } from "../failover/timelines.ts";
 
-/** How members log in to the primary elsewhere. */
+/** The login with which members connect to the source. */
 export interface SourceLogin {
   readonly user: string;
-  /** Null: the source asks for none. */
+  /** Null if the source asks for no password. */
   readonly password: string | null;
-  /** As libpq's `sslmode`. `bound`: SCRAM with channel binding, by which the server proves that it knows the password's verifier. */
+  /**
+   * The value of libpq's `sslmode`, or `bound`. `bound` means SCRAM with channel binding, by which the server
+   * proves that it knows the password's verifier.
+   */
   readonly tls: "disable" | "require" | "verify-ca" | "verify-full" | "bound";
-  /** PEM, for `verify-ca` and `verify-full`. */
+  /** The source's CA certificates in PEM, for `verify-ca` and `verify-full`. */
   readonly caPem?: string;
-  /** A physical replication slot that exists there. Absent: none is used. */
+  /** The name of an existing physical replication slot on the source. If absent, no slot is used. */
   readonly slot?: string;
 }
 
-/** The servers of which one is the primary to follow. */
+/** The remote servers, of which one is the primary to replicate from, with the login for them. */
 export interface Source extends SourceLogin {
-  /** host:port */
+  /** The servers' addresses, each as `host:port`. */
   readonly hosts: readonly string[];
 }
 
-/** A timeline, and the way to it. */
+/** A timeline with its ancestors, as in its history file. */
 export interface SourceHistory {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
-  /** Tells it from another timeline of the same number (`postgres/wal/timeline-mark.ts`). Null: its first WAL could not be read. */
+  /**
+   * The fingerprint that distinguishes this timeline from another with the same number
+   * (`postgres/wal/timeline-mark.ts`). Null if the timeline's first WAL record could not be read.
+   */
   readonly mark: string | null;
-  /** The same for its last ancestors, as far as they are known. */
+  /** The fingerprints of the most recent ancestors, as far as they are known. */
   readonly earlierMarks?: readonly TimelineMark[];
 }
 
@@ -37,50 +54,77 @@ export interface TimelineMark {
   readonly mark: string;
 }
 
-/** Of so many timelines the marks are read and kept. */
+/** The number of recent timelines whose fingerprints are read and stored. */
 export const MARKS_MAX = 8;
 
-/** Each timeline of the source is an epoch here, so members compare their WAL with it as they do after a failover. */
+/**
+ * The state of a standby cluster, stored as `following`. Each timeline of the source is an epoch in this
+ * cluster, so members compare their WAL with a new timeline as they do after a failover.
+ */
 export interface Following {
   readonly epoch: Epoch;
   readonly sinceMs: number;
-  /** Null: the other site of the link. */
+  /** The external source. Null if the source is the linked site. */
   readonly source: Source | null;
-  /** The member that streams from the source. The others stream from it. */
+  /**
+   * The standby leader: the member that streams from the source. The other members stream from the standby
+   * leader.
+   */
   readonly headId: MemberId;
-  /** host:port of the source's primary. Null: it is not known yet, and nobody receives WAL. */
+  /**
+   * The `host:port` of the source's primary. Null if it is not known yet, in which case no member receives
+   * WAL.
+   */
   readonly address: string | null;
-  /** The source's; while `address` is null, the last one that this cluster had. */
+  /**
+   * The source's timeline history. While `address` is null, this is the last history that this cluster had.
+   */
   readonly history: SourceHistory;
-  /** As in `Reign`. */
+  /** The epoch in which each earlier timeline was written, as in `Reign`. */
   readonly timelines: readonly TimelineEpoch[];
-  /** Members pledge for this epoch before anything else. */
+  /** The newest epoch that has ended. Members pledge for it before they do anything else. */
   readonly endedEpoch: Epoch;
-  /** This site's last primary, if it had a lease and was not seen to stop when the site gave way. */
+  /**
+   * This site's last primary, if it may have held a lease and was not seen to stop when the site was demoted.
+   */
   readonly leasedId?: MemberId;
-  /** The logical slots that this site has handed over with the writes. Absent: none. */
+  /**
+   * The logical slots that this site passed to the other site in a site switchover. Absent if there were
+   * none.
+   */
   readonly handedSlots?: readonly string[];
-  /** Why the source is not followed until an operator says so. Absent: it is. */
+  /** Why replication from the source is halted until an operator decides. Absent if it is not halted. */
   readonly halt?: string;
-  /** Absent: the head copies no data of another major in this epoch. */
+  /**
+   * The re-clone from another major version. Absent if the standby leader makes no such clone in this epoch.
+   */
   readonly renewal?: Renewal;
-  /** Set when this cluster is to get a primary. */
+  /** The promotion in progress. Null unless this cluster is about to get a primary of its own. */
   readonly ending: Ending | null;
 }
 
-/** The fence of a cluster that follows: members pledge, and the one with the most WAL is appointed. */
+/**
+ * The fence of a standby cluster that is being promoted. The members pledge, and the one with the most WAL
+ * becomes primary.
+ */
 export interface Ending {
   readonly operationId: string;
-  /** Nobody with less is appointed. */
+  /** The WAL position that a member must have reached to be chosen as primary. */
   readonly position: EpochPosition;
-  /** The source has ended there, as far as was seen. If a member has more, it has not, and the promotion is given up. */
+  /**
+   * Set if the source was seen to have stopped at `position`. If a member has more WAL, the source has
+   * written again, and the promotion is aborted.
+   */
   readonly isLast?: true;
-  /** What an operator has accepted to lose. Null: nothing. */
+  /** A description of the data loss that an operator has accepted. Null if no loss was accepted. */
   readonly loss: string | null;
   readonly atMs: number;
 }
 
-/** The head copies this primary, while all other members keep their data. The cluster changes to the copy once that is whole. */
+/**
+ * The linked site's primary that the standby leader clones because it runs another major version. All other
+ * members keep their data meanwhile, and the cluster switches to the clone once that is complete.
+ */
 export interface Renewal {
   readonly systemIdentifier: string;
   readonly major: number;
@@ -92,47 +136,80 @@ export interface Renewal {
 export interface SourcePrimary extends SourceHistory {
   readonly address: string;
   readonly systemIdentifier: string;
-  /** How far it has flushed WAL. */
+  /** The LSN up to which the server has flushed WAL. */
   readonly lsn: Lsn;
-  /** The start of its oldest WAL. Null: the login may not list it. */
+  /** The start of the oldest WAL that the server still has. Null if the login may not list the WAL files. */
   readonly walFromLsn: Lsn | null;
-  /** It has written a checkpoint on this timeline, which a rewind needs. */
+  /**
+   * True if the server has written a checkpoint on this timeline, which `pg_rewind` needs. Also true if the
+   * login cannot check that.
+   */
   readonly hasCheckpointed: boolean;
-  /** The login's slot is not there, or has lost its WAL. Absent: it is there, or that is not known. */
+  /**
+   * Set if the login's replication slot does not exist, or has lost its WAL. Absent if the slot is usable, or
+   * that is not known.
+   */
   readonly lacksSlot?: true;
-  /** Of a linked site: its logical slots that standbys copy, and whether it has `SITE_SLOT`. Absent: that is not known. */
+  /**
+   * For a linked site, its logical slots that standbys synchronize, and whether it has `SITE_SLOT`. Absent if
+   * that is not known.
+   */
   readonly logical?: { readonly slots: readonly string[]; readonly hasSiteSlot: boolean };
-  /** The login may not read its WAL files. Absent: it may, or that is not known. */
+  /** Set if the login may not read the server's WAL files. Absent if it may, or that is not known. */
   readonly hidesWal?: true;
 }
 
-/** One of the source's hosts. `refused`: the host answers, and nothing listens. `silent`: no answer. `failed`: any other error. */
+/**
+ * The result of probing one of the source's hosts. In `state`, `refused` means that the host responds but
+ * nothing listens on the port, `silent` means no response, and `failed` means any other error.
+ */
 export interface SourceHost {
   readonly address: string;
   readonly state: "primary" | "standby" | "refused" | "silent" | "failed";
   readonly problem: string | null;
-  /** How far a standby or a primary has WAL. */
+  /** The end of the server's WAL, if the server is a standby or a primary. */
   readonly position?: Position;
 }
 
-/** A member's last look at the source. The head looks, and all others while it does not stream. */
+/**
+ * The result of a member's last probe of the source. The standby leader always probes, and another member
+ * does while it or the standby leader is not streaming.
+ */
 export interface SourceStatus {
-  /** The epoch that the member knew when the look began. */
+  /** The epoch that the member knew when the probe started. */
   readonly epoch: Epoch;
-  /** Of several the one with the newest timeline. Null: none was reached. */
+  /**
+   * The source's primary. If several hosts accept writes, the one with the newest timeline. Null if none was
+   * reached.
+   */
   readonly primary: SourcePrimary | null;
   readonly hosts: readonly SourceHost[];
-  /** By the member's wall clock. */
+  /** When the probe started, by the member's wall clock. */
   readonly lookedAtMs: number;
-  /** What this member had received on that timeline before the look began. Absent: it is on another, or does not run. */
+  /**
+   * The LSN that this member had received on the primary's timeline before the probe started. Absent if the
+   * member is on another timeline, or does not run.
+   */
   readonly receivedLsn?: Lsn;
-  /** The last look that found a primary. Absent: none since the member started. */
+  /**
+   * The time and position of the last probe that found a primary. Absent if none has since the member
+   * started.
+   */
   readonly lastFound?: { readonly atMs: number; readonly timeline: TimelineId; readonly lsn: Lsn };
-  /** Of a head that does not stream from a source that is no linked site. Absent: nothing was compared. */
+  /**
+   * The comparison of this member's WAL with an external source's, which the standby leader makes while it is
+   * not streaming. Absent if nothing was compared.
+   */
   readonly compared?: Comparison;
-  /** Where each host was when it last told that in this epoch. Absent: none has. */
+  /**
+   * The last WAL position that each host of the source has reported in this epoch. Absent if no host has
+   * reported one.
+   */
   readonly lastPositions?: readonly HostPosition[];
-  /** A host that ran as a primary, or refused the login, when this member's WAL already ended at that position. Absent: none was seen. */
+  /**
+   * A host that was running as a primary, or refused the login, when this member's WAL already ended at the
+   * given position. Absent if no such host was seen.
+   */
   readonly ranAfter?: HostPosition;
 }
 
@@ -140,22 +217,31 @@ export interface HostPosition extends Position {
   readonly address: string;
 }
 
-/** `unknown`: the source has removed that WAL, or the login may not read files. */
+/**
+ * Whether the source has the same WAL as this member. `unknown` means that the source has removed that WAL,
+ * or that the login may not read files.
+ */
 export type Likeness = "same" | "other" | "unknown";
 
-/** The last bytes before this position, here and on the look's primary. */
+/**
+ * The comparison of the last WAL bytes before a position, between this member and the primary that the probe
+ * found.
+ */
 export interface Comparison extends Position {
-  /** Null: the source has not answered this time. */
+  /** The result of the comparison. Null if the source did not respond this time. */
   readonly likeness: Likeness | null;
   readonly problem?: string;
 }
 
-/** The known marks of a history, oldest first. */
+/** Returns the known timeline fingerprints of a history, oldest first. */
 export function marksOf({ timeline, mark, earlierMarks = [] }: SourceHistory): readonly TimelineMark[] {
   return mark === null ? earlierMarks : [...earlierMarks, { timeline, mark }];
 }
 
-/** The history, with the marks that only `known` has: WAL is removed, and its mark cannot be read any more. */
+/**
+ * Returns the history, completed with the fingerprints that only `known` has. A fingerprint cannot be read
+ * again once its WAL is removed.
+ */
 export function withMarks(history: SourceHistory, known: readonly TimelineMark[]): SourceHistory {
   const { timeline, ancestors } = history;
   const all = [...marksOf(history), ...known];
@@ -169,21 +255,21 @@ export function withMarks(history: SourceHistory, known: readonly TimelineMark[]
   };
 }
 
-/** Whether the history has a timeline of this number that is known to be another one. */
+/** Checks whether the history has a timeline with this number but with a different fingerprint. */
 export function hasOtherMark(history: SourceHistory, { timeline, mark }: TimelineMark): boolean {
   return marksOf(history).some((each) => each.timeline === timeline && each.mark !== mark);
 }
 
-/** Whether two histories can be the same. An unknown mark speaks for neither. */
+/** Checks whether two histories can be the same. An unknown fingerprint is no evidence either way. */
 export function isSameHistory(one: SourceHistory, other: SourceHistory): boolean {
   return one.timeline === other.timeline && sharedTimeline(one, other) === one.timeline;
 }
 
-/** The newest timeline of `ours` that `theirs` has too. 0: none. */
+/** Returns the newest timeline of `ours` that `theirs` has too, or 0 if they share none. */
 export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
   const other = chainOf(theirs);
   const own = chainOf(ours);
-  // Timelines that begin at the same place are the same, unless their numbers or their first records differ.
+  // Timelines that start at the same LSN are the same, unless their numbers or their first records differ.
   const partedAt = own.findIndex(
     ({ timeline, fromLsn }, index) =>
       other[index]?.timeline !== timeline ||
@@ -193,12 +279,16 @@ export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): Time
   return partedAt < 0 ? ours.timeline : (own[partedAt - 1]?.timeline ?? (0 as TimelineId));
 }
 
-/** Whether so many timelines came after this one that its mark is no longer kept. */
+/**
+ * Checks whether so many timelines came after `timeline` that its fingerprint has been dropped from the
+ * history.
+ */
 export function isBeforeMarks(history: SourceHistory, timeline: TimelineId): boolean {
   const marks = marksOf(history);
   return marks.length >= MARKS_MAX && marks.every((each) => each.timeline > timeline);
 }
 
+/** Lists the timelines of a history, oldest first, each with the LSN at which it starts. */
 function chainOf({ ancestors, timeline }: SourceHistory) {
   return [...ancestors.map((each) => each.timeline), timeline].map((each, index) => ({
     timeline: each,

@@ -3,7 +3,7 @@ import { shouldRun } from "../member.ts";
 import { delayOf } from "../replication/delays.ts";
 import type { ClusterState } from "../state.ts";
 
-/** The cluster follows, and no other member than this one could stream from the source. */
+/** Checks whether this is a standby cluster in which no member but `id` could be the standby leader. */
 export function isOnlyHead({ following, members, spec }: ClusterState, id: MemberId): boolean {
   if (following == null) return false;
   const able = members.filter(

@@ -1,4 +1,4 @@
-/** Whether this cluster can follow a source, and what would work less well. */
+/** Checks whether this cluster can replicate from a source, and lists what would work less well with it. */
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { ownerOf, STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts";
@@ -14,15 +14,21 @@ type Cluster = Pick<ClusterState, "spec" | "members" | "systemIdentifier" | "fea
 
 const CREATE_REPLICATOR = `CREATE ROLE ${REPLICATION_ROLE} LOGIN REPLICATION;`;
 const CREATE_SUPERUSER = "CREATE ROLE postgres LOGIN SUPERUSER;";
-/** Each server has its own, or they must not be the same on two sites. */
+/**
+ * The settings that users are not advised to copy from the source, because they are specific to each server
+ * or must differ between two sites.
+ */
 const NOT_TO_COPY =
   /^(?:archive_|ssl_|lc_messages$|dynamic_shared_memory_type$|external_pid_file$|restore_command$)/;
 
-/** For a cluster with poolers whose source is no linked site. */
+/** The notice for a cluster with poolers whose source is not a linked site. */
 export const POOLERS_WAIT =
   "The poolers accept no logins while this cluster replicates from a plain PostgreSQL server, because that server's data lacks the pooler's role. Use PostgreSQL's own port until 'guacamole site promote'.";
 
-/** Each is a sentence with its way out. */
+/**
+ * Returns the objections, which prevent replication from the source, and the notices, which do not. Each is a
+ * text for users that includes its remedy.
+ */
 export function judgeSource(
   cluster: Cluster,
   source: Source,
@@ -49,7 +55,8 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
     if (least < needed)
       yield `${name} is ${least} in this cluster and ${needed} on ${address}, and a standby needs at least as much. Run 'guacamole config set ${name}=${needed}'.`;
   }
-  // Once there is data, parameters are tried on it.
+  // Once the cluster has data, parameters are tested against that data, so only a new cluster needs this
+  // check.
   const small =
     cluster.systemIdentifier === null && segmentMb !== undefined
       ? whyWalTooSmall(cluster.spec, segmentMb)
@@ -58,7 +65,8 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
     yield `In this cluster ${small.cause}, the size that they have on ${address}. ${small.wayOut} with 'guacamole config set'.`;
   if (catalog?.hasReplicator === false)
     yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, which the members use to stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}`;
-  // A cluster that has begun to follow keeps its way to the source, and gets a warning.
+  // Only a new cluster is refused. A cluster that already replicates keeps its access to the source, and gets
+  // a warning instead.
   if (cluster.systemIdentifier === null && user !== LINK_ROLE && catalog?.mayRewind !== true)
     yield `${whyUncompared(user)}. ${howToCompare(user, address)}`;
   if (catalog?.hasSuperuser === false)
@@ -97,17 +105,20 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
     yield `These settings of the source are not copied: ${[...left, "those that only a superuser sees, such as shared_preload_libraries"].join(", ")}. Set those that you need with 'guacamole config set'.`;
 }
 
-/** A clause, about a login without the grants. */
+/**
+ * Returns the explanation, without a final full stop, for a login that lacks the grants to read files on the
+ * source.
+ */
 export function whyUncompared(user: string): string {
   return `${user} may not read files on the source, so this site cannot compare its WAL with the source's after an outage. If the source was restored from a snapshot meanwhile, that could go unnoticed and leave wrong data here`;
 }
 
-/** Its way out, which ends with the statement. */
+/** Returns the remedy for `whyUncompared`. The text ends with the `GRANT` statement. */
 export function howToCompare(user: string, address: string): string {
   return `Allow ${user} to connect to the database postgres in the pg_hba.conf of ${address}, and run there: ${grantsFor(user)}`;
 }
 
-/** What the spec gives its members as standbys. */
+/** Returns the values that the spec gives this parameter on the members when they run as standbys. */
 function valuesOf({ spec, members }: Cluster, name: string): readonly string[] {
   const layers = spec.postgres?.parameters ?? {};
   return members.flatMap(({ id }) => desiredParameters(layers, id, "standby").get(name)?.value ?? []);

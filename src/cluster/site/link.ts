@@ -1,6 +1,12 @@
 /**
- * Two clusters of which one follows the other (`roadmap/0025-second-site.md`). Each change of the writing site has a number, its term.
- * A site tells the other only what it has committed and never takes back, so a report may be late, repeated or lost.
+ * Defines the link between two clusters, the primary site and its standby cluster
+ * (`roadmap/0025-second-site.md`).
+ *
+ * Each change of the primary site has a number, its term, which is unrelated to Raft's terms. If both sites
+ * have a primary, the site with the lower term is demoted as soon as it receives the other's report.
+ *
+ * A site reports only what it has committed, and never retracts it. So a report may be late, repeated or lost
+ * without harm.
  */
 
 import type { ClusterId, TimelineId } from "../../base/ids.ts";
@@ -8,135 +14,196 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import type { SourceHistory, TimelineMark } from "./following.ts";
 import type { SiteLimits, SiteTrial } from "./trials.ts";
 
-/** The role with which the following site streams. It is in the data, so both sites have it. */
+/**
+ * The role with which the standby cluster streams. Roles are part of the replicated data, so both sites have
+ * it.
+ */
 export const LINK_ROLE = "guacamole_link";
 
-/** The writing site has stopped for good in this term, unless the other refuses it. */
+/**
+ * The primary site's offer in a site switchover. The site has stopped its primary in this term, and stays
+ * stopped unless the other site refuses the offer.
+ */
 export interface Offer {
   readonly term: number;
   readonly history: SourceHistory;
-  /** WAL that reaches this position has the shutdown checkpoint. */
+  /** WAL that reaches this position contains the primary's shutdown checkpoint. */
   readonly lsn: Lsn;
-  /** The logical slots that the next primary must have. Absent: none. */
+  /** The logical slots that the next primary must have. Absent if there are none. */
   readonly slots?: readonly string[];
 }
 
-/** Data that descends from one `initdb`. */
+/** Identifies the data that descends from one `initdb`. */
 export interface System {
   readonly systemIdentifier: string;
   readonly major: number;
 }
 
-/** The data that a site has, once either site's has changed. */
+/** Identifies a site's data. It is reported once a major upgrade has replaced the data of either site. */
 export interface SiteData extends System {
-  /** Counts what this site has said of it. 0: it has said nothing, and has the data that both had. */
+  /**
+   * A version number that rises with each change that the site reports of its data. 0 means that the site has
+   * reported nothing, and still has the data that both sites had.
+   */
   readonly step: number;
-  /** Absent: the site has not made its data by an upgrade. */
+  /**
+   * The data from which this data was upgraded. Absent if the site did not create its data by a major
+   * upgrade.
+   */
   readonly upgradedFrom?: UpgradedFrom;
-  /** The other site keeps the old data until then, by the wall clock of this site's leader. Absent: it need not. */
+  /**
+   * The end of the rollback window, by the wall clock of this site's leader. The other site keeps the old
+   * data until then. Absent if it need not keep that data.
+   */
   readonly wayBackUntilMs?: number;
 }
 
-/** The data that went into `pg_upgrade`. */
+/** The data that was the input of `pg_upgrade`. */
 export interface UpgradedFrom extends System {
   readonly history: SourceHistory;
-  /** Where its shutdown checkpoint begins. */
+  /** The LSN at which the old data's shutdown checkpoint starts. */
   readonly endLsn: Lsn;
   readonly atMs: number;
 }
 
-/** What a site has decided. */
+/** What a site has decided about which of the two sites is the primary site. */
 export interface Standing {
-  /** The last term in which it became the writing site. 0: never. */
+  /** The last term in which this site became the primary site, or 0 if it never did. */
   readonly tookAt: number;
-  /** In that term it took an offer, so nothing was lost. */
+  /**
+   * True if the site became the primary site in that term by accepting an offer, so that no commit was lost.
+   */
   readonly wasOffered: boolean;
-  /** Its later timelines are not the other site's, whatever their numbers. Null: it has not appointed a primary in that term, or began with the data. */
+  /**
+   * The newest timeline that this site shares with the other site. Its later timelines are not the other
+   * site's, whatever their numbers. Null if it has not chosen a primary in the term `tookAt` yet, or if it
+   * had the data first.
+   */
   readonly tookFrom: TimelineId | null;
-  /** Of its last timelines up to `tookFrom`, whose WAL may be gone when the other site compares. Absent: a site is below level 7. */
+  /**
+   * The fingerprints of the last timelines up to `tookFrom`, whose WAL may be gone when the other site
+   * compares histories. Absent if either site is below feature level 7.
+   */
   readonly tookMarks?: readonly TimelineMark[];
-  /** It will never take an offer up to this term. */
+  /** The site will never accept an offer with this term or a lower one. */
   readonly refused: number;
+  /** This site's pending offer to the other site. Null if it has none. */
   readonly offer: Offer | null;
-  /** Absent: neither site's data has changed its major since they were linked. */
+  /** This site's data. Absent if neither site's data has changed its major version since they were linked. */
   readonly data?: SiteData;
 }
 
-/** What one site tells the other. */
+/** What one site reports to the other. */
 export interface SiteReport extends Standing {
-  /** The last term in which it was seen to accept writes. */
+  /** The last term in which the site was seen to accept writes. */
   readonly servedAt: number;
 }
 
-/** How the other site is reached. */
+/** The identity of the other site, and how to reach it. */
 export interface OtherSite {
   readonly clusterId: ClusterId;
   readonly name: string;
-  /** host:port */
+  /** The `host:port` of each member's API. */
   readonly apiAddresses: readonly string[];
   readonly postgresAddresses: readonly string[];
-  /** The CAs of its API. They are never given to PostgreSQL. */
+  /** The CA certificates for the other site's API. They are never given to PostgreSQL. */
   readonly trustedPem: string;
-  /** They need their role in the data. Absent: it has none. */
+  /** Set if the site has poolers, which need their role in the replicated data. Absent if it has none. */
   readonly hasPoolers?: true;
-  /** It derives the members' password from the link's secret, if this site does. Absent: it is of release 0.4.0. */
+  /**
+   * Set if the site derives the members' password from the link's secret, provided that this site does too.
+   * Absent if it runs release 0.4.0.
+   */
   readonly sharesPassword?: true;
 }
 
 export interface Link {
   readonly id: string;
-  /** Both sites have it. The password of `LINK_ROLE` and the credential for the other's API are derived from it. */
+  /**
+   * The secret that both sites share. The password of `LINK_ROLE` and the credential for the other site's API
+   * are derived from it.
+   */
   readonly secret: string;
-  /** Until a site uses the link, `secret` is that of the token, and ends at this time. Absent: it is used. */
+  /**
+   * Until a site uses the link, `secret` is the link token's secret, and expires at this time. Absent once
+   * the link is used.
+   */
   readonly expiresAtMs?: number;
-  /** Of the spec file's secret for which the token was given. Absent: a person asked for it, or it is used. */
+  /**
+   * The hash of the spec file's shared secret for which the token was issued. Absent if a person asked for
+   * the token, or once the link is used.
+   */
   readonly sharedHash?: string;
-  /** This site made the link. It wins if operators have promoted both in the same term. */
+  /**
+   * True if this site created the link. That site wins if operators have promoted both sites in the same
+   * term.
+   */
   readonly isFirst: boolean;
-  /** Null: no site has used the link yet. */
+  /** Null if no site has used the link yet. */
   readonly other: OtherSite | null;
+  /** This site's own decisions. */
   readonly own: Standing;
-  /** The newest that is known of the other site. */
+  /** The newest state that is known from the other site's reports. */
   readonly theirs: SiteReport;
-  /** The other site knows this one by the cluster id that it had before a recovery. Absent: by its own. */
+  /**
+   * The cluster id that this site had before a recovery, by which the other site still knows it. Absent if
+   * the other site knows the present id.
+   */
   readonly knownAs?: ClusterId;
-  /** Of the last timelines of this site's primary. */
+  /** The fingerprints of the last timelines of this site's primary. */
   readonly marks?: readonly TimelineMark[];
 }
 
 /** A link as it was when it was removed. */
 export interface Unlinked {
   readonly link: Link & { readonly other: OtherSite };
-  /** This site, as the other one knew it then. */
+  /** This site, as the other site knew it when the link was removed. */
   readonly site: OtherSite;
 }
 
-/** A site that was unlinked, and has not given way. `unlinked`: it has removed the link too, which takes a primary. */
+/**
+ * A site that was unlinked, and has not been demoted. `sign` is the evidence: `writes` means that the site
+ * has a primary, and `unlinked` means that it has removed the link too, which only a site with a primary can
+ * do.
+ */
 export interface RivalSite {
   readonly linkId: string;
   readonly sign: "writes" | "unlinked";
 }
 
-/** The leader's exchange with the other site. */
+/** The status of the Raft leader's exchange with the other site. */
 export interface LinkStatus {
-  /** Since its last answer. Null: it has not answered this leader yet. */
+  /** The time since the other site's last answer. Null if it has not answered this leader yet. */
   readonly heardAgoMs: number | null;
-  /** Why it does not answer, or does not stream, as a clause. Null: nothing is known to be wrong. */
+  /**
+   * A clause that says what is wrong, such as why the other site does not answer or WAL is not streamed. Null
+   * if no problem is known.
+   */
   readonly problem: string | null;
-  /** The WAL that the following site has not received. Null: it does not stream, or that is not known. */
+  /**
+   * The amount of WAL that the standby cluster has not received. Null if it is not streaming, or the lag is
+   * not known.
+   */
   readonly lagBytes: number | null;
-  /** This site's logical slots of which the other has a complete copy. Absent: it copies none, or is not heard. */
+  /**
+   * This site's logical slots of which the other site has a complete copy. Absent if the other site
+   * synchronizes no slots, or does not answer.
+   */
   readonly copies?: readonly string[];
-  /** How far the other site has WAL, while its data is of another major. Absent: it is not, or that is not known. */
+  /**
+   * The end of the other site's WAL, while its data is of another major version. Absent if both sites have
+   * the same data, or the position is not known.
+   */
   readonly keptUpTo?: Position;
-  /** The other site has stopped its primary for a major upgrade. */
+  /** Set if the other site has stopped its primary for a major upgrade. */
   readonly isUpgrading?: true;
-  /** As the other site has told them last. Absent: it has not. */
+  /** The other site's values of `STANDBY_LIMITS`, as it last reported them. Absent if it has not. */
   readonly limits?: SiteLimits;
+  /** The result of the other site's last readiness test. */
   readonly trial?: SiteTrial;
 }
 
-/** Of a site that has never written. */
+/** The decisions of a site that has never been the primary site. */
 export const NO_STANDING: Standing = {
   tookAt: 0,
   wasOffered: false,
@@ -145,7 +212,7 @@ export const NO_STANDING: Standing = {
   offer: null,
 };
 
-/** A term that neither site has used, as far as this one knows. */
+/** Returns a term that neither site has used, as far as this site knows. */
 export function nextTerm({ own, theirs }: Link): number {
   return (
     1 +
@@ -153,18 +220,25 @@ export function nextTerm({ own, theirs }: Link): number {
   );
 }
 
-/** The other site became the writing one after this one did. */
+/**
+ * Checks whether the other site became the primary site after this one did. In the same term, the site that
+ * created the link wins.
+ */
 export function isOutranked({ own, theirs, isFirst }: Link): boolean {
   return theirs.tookAt > own.tookAt || (theirs.tookAt === own.tookAt && !isFirst);
 }
 
-/** The other site's offer, if this site has neither taken nor refused it. */
+/** Returns the other site's offer, if this site has neither accepted nor refused it. */
 export function openOffer({ own, theirs }: Link): Offer | null {
   const { offer } = theirs;
   return offer !== null && offer.term > Math.max(own.tookAt, own.refused, theirs.tookAt) ? offer : null;
 }
 
-/** The part of a standing that says where this site's own timelines begin. A site of release 0.4.0 refuses a report with marks. */
+/**
+ * Returns the fields of `Standing` that say where this site's timelines branch off from the other site's. The
+ * fingerprints are left out unless both sites have feature level 7, because a site of release 0.4.0 refuses a
+ * report that has them.
+ */
 export function takenFrom(
   { other, marks = [] }: Link,
   tookFrom: TimelineId | null,
@@ -174,9 +248,9 @@ export function takenFrom(
   return { tookFrom, tookMarks: marks.filter(({ timeline }) => timeline <= (tookFrom ?? 0)) };
 }
 
-/** What is known after another report, which may be older than the last. */
+/** Merges a report into what is known of the other site. The report may be older than the last one. */
 export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
-  // Within a term it is told once, and then only falls.
+  // Within a term, `tookFrom` is set once and afterwards only falls, so the lower value is the newer one.
   const isLower = heard.tookFrom !== null && heard.tookFrom < (known.tookFrom ?? Number.POSITIVE_INFINITY);
   const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && isLower);
   const { tookAt, wasOffered, tookFrom, tookMarks } = isNewer ? heard : known;

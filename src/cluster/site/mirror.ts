@@ -1,6 +1,7 @@
 /**
- * Roles travel in the WAL, and their declarations do not. So the following site of a link copies those, and the rules for connections, from
- * the writing one (`roadmap/0025-second-site.md`).
+ * Computes the mirror: the part of the spec that a linked standby cluster copies from the primary site
+ * (`roadmap/0025-second-site.md`). Roles and databases are replicated in the WAL, but their declarations are
+ * not. So the mirror has those declarations, and the rules for client connections.
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { COMMAND_BYTES_MAX } from "../command-codec.ts";
@@ -11,16 +12,22 @@ import type { MirroredAccess, MirrorStep } from "./site-changes.ts";
 
 type Items<Spec> = Readonly<Record<string, Omit<Spec, "since">>>;
 
-/** What is the same on both sites. It has no generations: each site counts its own. */
+/**
+ * The settings that are the same on both sites. A mirror contains no spec generations, because each site
+ * counts its own.
+ */
 export interface Mirror extends MirroredAccess {
   readonly roles: Items<RoleSpec>;
   readonly databases: Items<DatabaseSpec>;
   readonly drift: "correct" | "report";
-  /** Which of its settings are secrets. It is sent along, and no part of the hash: a site may have more of them, or an earlier release. */
+  /**
+   * The names of the settings that are secrets. The list is sent with the mirror but is not part of its hash,
+   * because a site may have more secrets, or run an earlier release.
+   */
   readonly fromFiles?: readonly string[];
 }
 
-/** As this site has it. */
+/** Returns this site's mirror. */
 export function mirrorOf({
   spec: { declared, access },
   requiresTls,
@@ -38,13 +45,16 @@ export function mirrorOf({
   };
 }
 
-/** Equal on both sites if they have the same. */
+/** Returns a hash that is equal on both sites if their mirrors match. */
 export function mirrorHashOf(state: ClusterState): string {
   const { fromFiles: _, ...mirror } = mirrorOf(state);
   return hashJson(state.link?.isFirst === false ? turned(mirror) : mirror);
 }
 
-/** The next step. Null: this site has all of it. @param theirs as the other site has it. */
+/**
+ * Returns the next change that brings this site's mirror closer to the other site's, or null if they match.
+ * @param theirs the mirror as the other site sent it.
+ */
 export function nextMirrorStep(state: ClusterState, theirs: Mirror): MirrorStep | null {
   const [own, wanted] = [mirrorOf(state), turned(theirs)];
   const rulesOf = ({ access, requiresTls, powerfulRoles }: Mirror) => ({
@@ -63,9 +73,10 @@ export function nextMirrorStep(state: ClusterState, theirs: Mirror): MirrorStep 
   return own.drift === wanted.drift ? null : { declares: { drift: wanted.drift } };
 }
 
-/** Counted in characters, each of which may take three bytes. */
+/** The size limit of one step, in characters. Each character may take three bytes in the command. */
 const STEP_LENGTH_MAX = COMMAND_BYTES_MAX / 4;
 
+/** Returns either the removals (as null) or the new and changed items, as many as fit into one step. */
 function differences<Item extends object>(
   own: Readonly<Record<string, Item>>,
   wanted: Readonly<Record<string, Item>>,
@@ -84,12 +95,18 @@ function differences<Item extends object>(
   return Object.fromEntries(tooMany < 0 ? all : all.slice(0, Math.max(1, tooMany)));
 }
 
-/** As the other site has it. Both sites may have an `m2`, and a rule for one is no rule for the other. */
+/**
+ * Converts a mirror to the other site's point of view. Both sites may have a member `m2`, and a rule for one
+ * of these members must not apply to the other.
+ */
 function turned(mirror: Mirror): Mirror {
   return { ...mirror, access: mirror.access === null ? null : turnedAccess(mirror.access) };
 }
 
-/** The rules as the other site has them. */
+/**
+ * Converts the `pg_hba.conf` rules to the other site's point of view, by adding or removing
+ * `OTHER_SITE_PREFIX` on each member name.
+ */
 export const turnedAccess = remembered(
   (access: NonNullable<Mirror["access"]>): NonNullable<Mirror["access"]> => {
     const turn = (name: string) =>
@@ -103,7 +120,10 @@ export const turnedAccess = remembered(
   },
 );
 
-/** A command's drop reaches the other site in the WAL. Copied there, it would take later roles of that name in an earlier release. */
+/**
+ * Leaves out the one-time drops that a command has ordered. Such a drop reaches the other site in the WAL. If
+ * its declaration were copied too, a site with an earlier release would also drop later roles of that name.
+ */
 const withoutOrders = remembered((roles: Readonly<Record<string, RoleSpec>>) =>
   Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),
 );
@@ -119,7 +139,11 @@ function itemsOf<Spec extends { readonly since: number }>(
   return (items === undefined ? {} : withoutSinces(items)) as Items<Spec>;
 }
 
-/** The hash is asked for each second, and there may be thousands of roles. `hashJson` knows an object that it has seen. */
+/**
+ * Caches a function's result for each input object. The mirror's hash is requested every second, and there
+ * may be thousands of roles. `hashJson` reuses the hash of an object that it has seen before, so unchanged
+ * parts must keep their identity.
+ */
 function remembered<From extends object, To>(make: (from: From) => To): (from: From) => To {
   const known = new WeakMap<From, To>();
   return (from) => {

@@ -1,4 +1,7 @@
-/** Whether the following site could take over now. It is asked before the primary stops, so a refusal costs no write. */
+/**
+ * Checks whether the standby cluster could become the primary site now. A site switchover asks this before it
+ * stops the primary, so a refusal interrupts no writes.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { replayObjection } from "../failover/replay-objection.ts";
@@ -16,84 +19,111 @@ import { isSameHistory, type SourceHistory } from "./following.ts";
 import { mirrorHashOf } from "./mirror.ts";
 import type { SiteTrial, StorageTrial, TrialFiles } from "./trials.ts";
 
-/** What the writing site's primary has. */
+/**
+ * The properties of the primary site and its primary that the standby cluster must match before a site
+ * switchover.
+ */
 export interface HandoverNeeds {
   readonly systemIdentifier: string;
-  /** Null: not known. */
+  /** The PostgreSQL major version. Null if it is not known. */
   readonly major: number | null;
   readonly history: SourceHistory;
   readonly lsn: Lsn;
-  /** Of `STANDBY_LIMITS`, by name. */
+  /** The primary's running values of `STANDBY_LIMITS`, by name. */
   readonly limits: Readonly<Record<string, number>>;
-  /** `shared_preload_libraries` */
+  /** The primary's `shared_preload_libraries`. */
   readonly libraries: readonly string[];
-  /** By `troubleKey`. They say nothing against a member that has them too. */
+  /**
+   * The problems of the primary's own databases, each as its `troubleKey`. They do not count against a member
+   * that has them too.
+   */
   readonly troubles: readonly string[];
   readonly mirrorHash: string;
-  /** Its spec has `wal_level = logical`. Absent, here and below: it has not. */
+  /**
+   * True if the primary site's spec has `wal_level = logical`. For this and the next flags, absent means
+   * false.
+   */
   readonly isLogical?: boolean;
   readonly hasArchive?: boolean;
   readonly hasSchedule?: boolean;
-  /** A host has a tool for them. */
+  /** True if a host of the primary site has a backup tool. */
   readonly hasBackups?: boolean;
+  /** True if the primary site has a public key with which the cluster state is encrypted in backups. */
   readonly hasStateKey?: boolean;
-  /** `limits` after a restart. Absent, here and below: release 0.4.0. */
+  /**
+   * The values that `limits` will have after a restart. This and the next fields are absent if the site runs
+   * release 0.4.0.
+   */
   readonly wantedLimits?: Readonly<Record<string, number>>;
   readonly certificates?: CertificateNeeds;
-  /** Of its spec. */
+  /** The generation of the primary site's spec. */
   readonly generation?: number;
-  /** As in its `Reign`. */
+  /** The LSN before which WAL segments have vanished from the primary, as in its `Reign`. */
   readonly doubtedLsn?: Lsn;
 }
 
-/** What one site asks the other for a trial. */
+/** The requests that one site sends to the other for a readiness test. */
 export interface TrialQuestion {
-  /** With `needs`: the following site is to try everything anew. */
+  /** Sent together with `needs`. It asks the standby cluster to repeat all tests now. */
   readonly wantsTrial?: true;
-  /** These two go to the writing site. */
+  /** Asks the primary site for its `HandoverNeeds`. */
   readonly wantsNeeds?: true;
+  /** Asks the primary site to search its own WAL archive for these test files. */
   readonly seeks?: TrialFiles;
 }
 
-/** The writing site's answer. Each is absent if it was not asked for, or cannot be told. */
+/**
+ * The primary site's answer to a `TrialQuestion`. Each field is absent if it was not asked for, or cannot be
+ * determined.
+ */
 export interface TrialAnswer {
   readonly needs?: HandoverNeeds;
+  /** The result of the search for the test files. */
   readonly sought?: StorageTrial;
-  /** A clause. */
+  /** Why the archive could not be searched, as a clause. */
   readonly whyNotSought?: string;
 }
 
-/** A handover waits so long for a new trial. */
+/** How long a site switchover waits for a new readiness test. */
 export const FRESH_TRIAL_MS = 12_000;
 
-/** A clause about the following site. A copy inherits the level, but only with it in the spec do slots outlast a failover. */
+/**
+ * A clause about a standby cluster that lacks `wal_level = logical`. A clone inherits the level, but logical
+ * slots survive a failover only if the spec sets it.
+ */
 export const SET_LOGICAL =
   "wal_level = logical is not set there ('guacamole config set wal_level=logical --restart' on that site)";
 
-/** The following site's answer. */
+/** The standby cluster's answer to the question whether it could become the primary site. */
 export interface Readiness {
   readonly objections: readonly string[];
   readonly notices: readonly string[];
-  /** Absent: it has none, or runs release 0.4.0. */
+  /** The result of the readiness test. Absent if the site has none, or runs release 0.4.0. */
   readonly trial?: SiteTrial;
 }
 
-/** A member that is heard. */
+/** A reachable member of the standby cluster. */
 export interface Host {
   readonly status: MemberStatus;
-  /** As in `HandoverNeeds`. Null: its server does not say. */
+  /** The member's `shared_preload_libraries`. Null if its server did not report them. */
   readonly libraries: readonly string[] | null;
 }
 
-/** About a second's work for a slow connection. Writes pause while the rest is sent. */
+/**
+ * The largest lag at which a standby is ready: about a second's transfer on a slow connection. Writes are
+ * paused while the remaining WAL is sent.
+ */
 const LAG_BYTES_MAX = 16 * 2 ** 20;
 
-/** The same for the same trouble on any host. */
+/** Returns a key that is equal for the same database problem on any host. */
 export function troubleKey({ database, kind, name }: DatabaseTrouble): string {
   return JSON.stringify([database, kind, name]);
 }
 
-/** Each a clause. Empty: the site is ready. */
+/**
+ * Returns the reasons, each a clause, why this standby cluster cannot become the primary site now. The list
+ * is empty if it is ready.
+ */
 export function objectionsToHandover(
   state: ClusterState,
   hosts: ReadonlyMap<MemberId, Host>,
@@ -132,7 +162,7 @@ export function objectionsToHandover(
   const able = fed.filter((_, index) => reasons[index]?.why === null);
   return [
     ...(able.length > 0 ? [] : reasons.map(({ member, why }) => `${member.name} ${why}`)),
-    // Any of them may be appointed.
+    // Any eligible member may become the primary, so each one must meet the requirements.
     ...able.flatMap(({ member, host }) => lacking(host, needs).map((what) => `${member.name} ${what}`)),
     ...able
       .filter(
@@ -177,7 +207,10 @@ function whyNoPrimary(
   );
 }
 
-/** Of the limits and libraries of the primary, each as a clause about the host. */
+/**
+ * Lists the primary's standby limits and preloaded libraries that the host does not match, each as a clause
+ * about the host.
+ */
 export function lacking({ status: { limits }, libraries }: Host, needs: HandoverNeeds): readonly string[] {
   const low = STANDBY_LIMITS.flatMap((name) => {
     const [own, theirs] = [limits?.[name].running, needs.limits[name]];

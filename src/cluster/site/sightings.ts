@@ -1,10 +1,16 @@
-/** What a member remembers of its looks at a source, for the question whether a promotion loses commits. */
+/**
+ * Accumulates what a member has seen in its probes of a source. The history helps to decide whether a
+ * promotion loses commits.
+ */
 import type { Position } from "../../base/lsn.ts";
 import type { SourceHistory, SourceHost, SourceStatus } from "./following.ts";
 
 export type Sightings = Pick<SourceStatus, "lastPositions" | "ranAfter">;
 
-/** @param ownEnd where the member's WAL ended before the look began. Null: not known. */
+/**
+ * Adds the result of one probe to the history.
+ * @param ownEnd where the member's WAL ended before the probe started, or null if that is not known.
+ */
 export function withLook(
   before: Sightings,
   hosts: readonly SourceHost[],
@@ -27,14 +33,19 @@ export function withLook(
 }
 
 /**
- * A server that refuses the login runs, and does not say as what. The supervisor marks it with FATAL in any language; one of a release before
- * 0.6.0 passes on the server's words, also those of one that shuts down.
+ * Checks whether the host may be accepting writes. A server that refuses the login is running, but does not
+ * reveal whether it is a primary. The supervisor labels such a refusal with FATAL, whatever the server's
+ * language. A supervisor of a release before 0.6.0 passes on the server's own message, even that of a server
+ * that is shutting down.
  */
 function mayWrite({ state, problem }: SourceHost): boolean {
   return state === "primary" || (state === "failed" && /FATAL: (?!.*shutting down)/.test(problem ?? ""));
 }
 
-/** Whether WAL up to this position is of an earlier timeline, and not all part of the history. */
+/**
+ * Checks whether the position is on an earlier timeline than the history's, and includes WAL that is not part
+ * of the history.
+ */
 export function isOffHistory({ timeline, lsn }: Position, history: SourceHistory): boolean {
   const ancestor = history.ancestors.find((each) => each.timeline === timeline);
   return timeline < history.timeline && lsn > (ancestor?.endLsn ?? 0);

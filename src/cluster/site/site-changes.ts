@@ -1,3 +1,4 @@
+/** Declares the Raft commands of standby clusters, of the link between two sites, and of site switchovers. */
 import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { EpochPosition } from "../failover/timelines.ts";
@@ -6,19 +7,21 @@ import type { DeclaredChanges, PowerfulRoles } from "../roles/declared.ts";
 import type { Renewal, Source, SourceHistory } from "./following.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
 
-/** Who may connect. */
+/** The settings about who may connect, which a standby cluster copies from the primary site. */
 export interface MirroredAccess {
   readonly access: Omit<AccessSpec, "revision"> | null;
   readonly requiresTls: boolean;
   readonly powerfulRoles: PowerfulRoles;
 }
 
-/** A part of the way to the other site's `Mirror`, which fits into one command. */
+/** One step towards the other site's `Mirror`, small enough to fit into one command. */
 export type MirrorStep = { readonly rules: MirroredAccess } | { readonly declares: DeclaredChanges };
 
-/** The changes of a cluster that follows a primary elsewhere, or has a link to another site. */
+/** The changes to the state of a standby cluster, or of a cluster that has a link to another site. */
 export type SiteChange =
-  /** Initializes the cluster as a copy of the source, which the head has seen just now. */
+  /**
+   * Initializes the cluster as a clone of the source, which the standby leader (`headId`) has just probed.
+   */
   | {
       readonly kind: "follow";
       readonly operationId: string;
@@ -28,7 +31,7 @@ export type SiteChange =
       readonly history: SourceHistory;
       /** What works less well with this source, for the operation's log. */
       readonly notices?: readonly string[];
-      /** See `shared-secret.ts`. */
+      /** The hashes of the shared secrets that become spent (`shared-secret.ts`). */
       readonly spentHashes?: readonly string[];
       readonly from:
         | { readonly source: Source }
@@ -41,9 +44,12 @@ export type SiteChange =
             };
           };
     }
-  /** Other hosts or another login; null for a link. With `isAnew` the source is followed whatever its history, and every member is cloned. */
+  /**
+   * Sets other hosts or another login for the source. `source` is null for a linked site. With `isAnew` the
+   * cluster follows the source whatever its history, and every member is cloned again.
+   */
   | { readonly kind: "change-source"; readonly source: Source | null; readonly isAnew?: true }
-  /** The source's primary is at this address, with this history. */
+  /** Records that the source's primary is at this address, with this history. */
   | {
       readonly kind: "record-source";
       readonly epoch: Epoch;
@@ -51,12 +57,18 @@ export type SiteChange =
       readonly history: SourceHistory;
     }
   | { readonly kind: "halt-following"; readonly epoch: Epoch; readonly why: string }
-  /** The head is to copy the linked site's data, which is of another major. */
+  /** Makes the standby leader clone the linked site's data, which is of another major version. */
   | { readonly kind: "begin-renewal"; readonly epoch: Epoch; readonly renewal: Renewal }
-  /** This member has that copy, so it becomes the cluster's data. */
+  /**
+   * Records that this member has completed the clone of the other major version, which becomes the cluster's
+   * data.
+   */
   | { readonly kind: "renew-site"; readonly epoch: Epoch; readonly memberId: MemberId }
   | { readonly kind: "move-head"; readonly epoch: Epoch; readonly memberId: MemberId }
-  /** An operator ends the following. Without `loss`, the source was seen to have ended at `position`. */
+  /**
+   * Starts the promotion that an operator has requested. If `loss` is null, the source was seen to have
+   * stopped at `position`.
+   */
   | {
       readonly kind: "begin-promotion";
       readonly operationId: string;
@@ -72,14 +84,20 @@ export type SiteChange =
       readonly expiresAtMs?: number;
       readonly sharedHash?: string;
     }
-  /** New addresses and CAs of the other site. With `secret`, which replaces the token's: the first site to use the link. */
+  /**
+   * Records new addresses and CAs of the other site. `secret` is given when a site first uses the link, and
+   * replaces the token's secret.
+   */
   | {
       readonly kind: "update-link";
       readonly linkId: string;
       readonly other: OtherSite;
       readonly secret?: string;
     }
-  /** `isUnused`: only if no site has used it. `spentHashes`: see `shared-secret.ts`. */
+  /**
+   * Removes the link. With `isUnused`, it is removed only if no site has used it. `spentHashes` is explained
+   * in `shared-secret.ts`.
+   */
   | {
       readonly kind: "remove-link";
       readonly linkId: string;
@@ -91,28 +109,37 @@ export type SiteChange =
       readonly linkId: string;
       readonly generation: Generation;
       readonly step: MirrorStep;
-      /** As in `change-spec`. */
+      /** The names of the settings that are secrets, as in `change-spec`. */
       readonly fromFiles?: readonly string[];
     }
   | { readonly kind: "hear-site"; readonly linkId: string; readonly report: SiteReport }
-  /** The primary stops, for the other site. `mark`: of its timeline. */
+  /**
+   * Starts a site switchover, in which the primary stops in favour of the other site. `mark` is the
+   * fingerprint of the primary's timeline.
+   */
   | {
       readonly kind: "begin-handover";
       readonly operationId: string;
       readonly epoch: Epoch;
       readonly mark: string | null;
-      /** Of the spec whose roles and rules the other site was seen to have. */
+      /** The generation of the spec whose roles and rules the other site was seen to have. */
       readonly generation?: Generation;
-      /** As in `Offer`. */
+      /** The logical slots that the next primary must have, as in `Offer`. */
       readonly slots?: readonly string[];
       readonly interrupts?: true;
     }
-  /** The primary has stopped cleanly, and its last record begins before `lsn`. From here on nobody is appointed. */
+  /**
+   * Offers the primary role to the other site. The primary has stopped cleanly, and its last record starts
+   * before `lsn`. While the offer is open, this site chooses no new primary.
+   */
   | { readonly kind: "cede"; readonly epoch: Epoch; readonly lsn: Lsn }
-  /** Of these two only the first counts. */
+  /** Of `take-offer` and `refuse-offer` for the same term, only the first to be committed takes effect. */
   | { readonly kind: "take-offer"; readonly term: number; readonly epoch: Epoch }
   | { readonly kind: "refuse-offer"; readonly term: number; readonly why: string }
-  /** An operator ends the wait for an answer to the offer, although the other site may have taken it. */
+  /**
+   * Withdraws the offer at an operator's request without waiting for the answer, although the other site may
+   * have accepted it.
+   */
   | {
       readonly kind: "reclaim";
       readonly operationId: string;
@@ -120,7 +147,7 @@ export type SiteChange =
       readonly loss: string | null;
     };
 
-/** Those of feature level 6. */
+/** The site commands that feature level 6 introduced. */
 export const SITE_CHANGES = [
   ...(["follow", "change-source", "record-source", "halt-following", "move-head"] as const),
   ...(["begin-promotion", "abort-promotion", "add-link", "update-link", "remove-link", "hear-site"] as const),

@@ -1,4 +1,7 @@
-/** The limits that standbys share, across two linked sites. */
+/**
+ * Compares the standby limits of two linked sites: the parameters that must be at least as high on a standby
+ * as on its primary (`STANDBY_LIMITS`).
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { shouldRun } from "../member.ts";
 import type { Observation } from "../observation.ts";
@@ -7,10 +10,16 @@ import type { ClusterState } from "../state.ts";
 import type { LinkStatus } from "./link.ts";
 import type { SiteLimits } from "./trials.ts";
 
-/** One lost request is no problem. */
+/**
+ * How long the other site may fail to answer before it counts as unresponsive. It is long enough to tolerate
+ * one lost request.
+ */
 export const SITE_SILENT_MS = 3_000;
 
-/** This site's, as far as its members are heard. Null: none has told them. */
+/**
+ * Returns this site's standby limits, from the members that are connected. Null if none of them has reported
+ * its limits.
+ */
 export function siteLimitsOf(
   { members, following, restart }: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
@@ -33,12 +42,15 @@ export function siteLimitsOf(
   };
 }
 
-/** The other site's. Null: it is silent, or of a release that does not tell them. */
+/**
+ * Returns the other site's standby limits. Null if that site is unresponsive, or runs a release that does not
+ * report them.
+ */
 export function limitsHeardIn(link: LinkStatus | undefined): SiteLimits | null {
   return link?.heardAgoMs != null && link.heardAgoMs < SITE_SILENT_MS ? (link.limits ?? null) : null;
 }
 
-/** Those of which `own` has less. */
+/** Returns the names of the limits that are lower in `own` than in `needed`. */
 export function limitsBelow(
   own: SiteLimits["running"],
   needed: SiteLimits["running"],

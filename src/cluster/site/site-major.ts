@@ -1,30 +1,34 @@
 /**
- * Two linked sites whose data may be of different majors (`roadmap/0025-second-site.md`). WAL does not cross a major upgrade, so the site that
- * follows keeps the old data as a way back, and then copies the new.
+ * Tracks two linked sites whose data may be of different major versions (`roadmap/0025-second-site.md`). WAL
+ * cannot be replayed across a major upgrade. So the standby cluster keeps the old data during the rollback
+ * window, and then clones the new data.
  */
 import type { MemberStatus } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
 import type { Link, SiteData, System, UpgradedFrom } from "./link.ts";
 
-/** From this feature level on a link outlasts a major upgrade. */
+/** From this feature level on, a link survives a major upgrade. */
 export const LINKED_UPGRADE_LEVEL = 7;
 
 type Linked = Pick<ClusterState, "link" | "systemIdentifier">;
 
-/** The other site's data, if that is not the same as this one's. */
+/** Returns the other site's data if it differs from this site's data, or else null. */
 export function otherData({ link, systemIdentifier }: Linked): SiteData | null {
   const data = link?.theirs.data;
   return data === undefined || data.systemIdentifier === systemIdentifier ? null : data;
 }
 
-/** Whether this member has its site's data, in a server that runs or not. */
+/** Checks whether the member has its site's current data, whether or not its server runs. */
 export function hasOwnData(state: Linked, status: MemberStatus): boolean {
   const postgres = status.besideClone ?? status.postgres;
   const isOwn = "systemIdentifier" in postgres && postgres.systemIdentifier === state.systemIdentifier;
   return isOwn && status.awaitsClone !== true;
 }
 
-/** The upgrade of one site, from which the other one is the way back. */
+/**
+ * The rollback window of one site's major upgrade, during which the other site keeps the old data. `to` is
+ * the new major version.
+ */
 export interface SiteWayBack {
   readonly from: UpgradedFrom;
   readonly to: number;
@@ -37,20 +41,24 @@ function wayBackIn(data: SiteData | null | undefined): SiteWayBack | null {
     : { from: data.upgradedFrom, to: data.major, untilMs: data.wayBackUntilMs };
 }
 
-/** Of the site that was upgraded. Null: the other one is not asked to keep the old data. */
+/**
+ * Returns the rollback window, on the site that was upgraded. Null if the other site is not asked to keep the
+ * old data.
+ */
 export function wayBackThere({ link }: Linked): SiteWayBack | null {
   return wayBackIn(link?.own.data);
 }
 
-/** Of the site that follows. Null: it is not asked to keep its data. */
+/** Returns the rollback window, on the standby cluster. Null if this site is not asked to keep its data. */
 export function wayBackHere(state: Linked & Pick<ClusterState, "following">): SiteWayBack | null {
   return state.following == null ? null : wayBackIn(otherData(state));
 }
 
 /**
- * The link of a site whose data is replaced. Timelines begin again, so their marks go.
+ * Returns the link of a site whose data is replaced. Timeline numbers start again, so the fingerprints are
+ * dropped.
  *
- * @param before what the other site has, if it has never said otherwise.
+ * @param before the data that the other site has, unless it has reported other data.
  */
 export function withOwnData(link: Link, data: Omit<SiteData, "step">, before?: System): Link {
   const { marks: _marks, own, theirs, ...rest } = link;
@@ -61,7 +69,9 @@ export function withOwnData(link: Link, data: Omit<SiteData, "step">, before?: S
   };
 }
 
-/** The other site need not keep the old data any longer. */
+/**
+ * Returns the link without the rollback window, so that the other site need not keep the old data any longer.
+ */
 export function withoutWayBack(link: Link): Link {
   if (link.own.data?.wayBackUntilMs === undefined) return link;
   const { wayBackUntilMs: _until, step, ...data } = link.own.data;

@@ -1,18 +1,21 @@
-/** What a supervisor finds out about a source. */
+/** Defines what a supervisor finds out about the source of a standby cluster. */
 import type { StandbyLimit } from "../parameters/parameter-rules.ts";
 import type { SourceHost, SourcePrimary } from "./following.ts";
 
-/** A look ends within this time, whatever the hosts do. */
+/** A probe of the source finishes within this time, whatever the hosts do. */
 export const SOURCE_LOOK_MS_MAX = 9_000;
 
-/** `hosts` are in the order in which they were asked for. */
+/** The result of probing all hosts of a source. `hosts` has the same order as in the request. */
 export interface SourceLook {
-  /** Of several the one with the newest timeline. */
+  /** The source's primary. If several hosts accept writes, the one with the newest timeline. */
   readonly primary: SourcePrimary | null;
   readonly hosts: readonly SourceHost[];
 }
 
-/** Settings that a clone takes from its source: they say what the data means, or what it needs. All others are this cluster's. */
+/**
+ * The settings that a clone copies from its source, because they determine what the data means or what it
+ * needs. All other settings come from this cluster.
+ */
 export const CARRIED_SETTINGS = [
   "datestyle",
   "default_text_search_config",
@@ -32,7 +35,7 @@ export const CARRIED_SETTINGS = [
   "wal_level",
 ] as const;
 
-/** What `pg_rewind` calls on the server that it copies from. */
+/** The functions that `pg_rewind` calls on its source server. */
 export const REWIND_FUNCTIONS = [
   "pg_ls_dir(text, boolean, boolean)",
   "pg_stat_file(text, boolean)",
@@ -40,33 +43,36 @@ export const REWIND_FUNCTIONS = [
   "pg_read_binary_file(text, bigint, bigint, boolean)",
 ] as const;
 
-/** Of the source's primary, for the decision whether it can be followed. */
+/** The facts about the source's primary that decide whether this cluster can replicate from it. */
 export interface SourceFacts {
   readonly major: number;
-  /** This host has the programs of that major. */
+  /** True if this host has the PostgreSQL binaries of the source's major version. */
   readonly hasPrograms: boolean;
-  /** The directories of its tablespaces that this host cannot write. */
+  /** The directories of the source's tablespaces that this host cannot write. */
   readonly unwritable: readonly string[];
   readonly limits: Readonly<Record<StandbyLimit, number>>;
-  /** The size of its WAL segments. Absent: the supervisor is of an older release. */
+  /** The size of the source's WAL segments. Absent if the supervisor runs an older release. */
   readonly segmentMb?: number;
-  /** It has data checksums or `wal_log_hints`. */
+  /** True if the source has data checksums or `wal_log_hints`, one of which `pg_rewind` needs. */
   readonly logsHints: boolean;
-  /** The login's physical slot exists. Null: it names none. */
+  /** Whether the login's physical replication slot exists. Null if the login names no slot. */
   readonly hasSlot: boolean | null;
-  /** Null: the login gets into no database. */
+  /** What SQL queries on the source found. Null if the login cannot connect to any database. */
   readonly catalog: SourceCatalog | null;
 }
 
 export interface SourceCatalog {
-  /** The members' role, with LOGIN and REPLICATION. */
+  /** True if the members' replication role exists, with LOGIN and REPLICATION. */
   readonly hasReplicator: boolean;
-  /** `postgres`, with LOGIN. */
+  /** True if the superuser `postgres` exists, with LOGIN. */
   readonly hasSuperuser: boolean;
-  /** The login may call `REWIND_FUNCTIONS`. */
+  /** True if the login may call `REWIND_FUNCTIONS`. */
   readonly mayRewind: boolean;
-  /** The directories of its tablespaces, but for those within its data. */
+  /** The directories of the source's tablespaces, except those inside its data directory. */
   readonly tablespaces: readonly string[];
-  /** The names of the settings that its files change, as far as the login sees them. */
+  /**
+   * The names of the settings that the source's configuration files or command line change, as far as the
+   * login may see them.
+   */
   readonly settings: readonly string[];
 }

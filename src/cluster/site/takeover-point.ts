@@ -1,8 +1,12 @@
 /**
- * The commits up to the point at which a cluster took over were acknowledged elsewhere, under rules that are not its own. Its own may promise
- * less, as `async` does. So every reign carries that point, and nobody without it is appointed unless a person accepts the loss.
+ * Tracks the promotion point (`tookOverAt`): the WAL position at which a standby cluster was promoted.
  *
- * Restored data is taken over in the same way: no rule covers it, and the data that it replaces would satisfy them all.
+ * The commits up to that point were acknowledged by the source, under the source's replication rules. This
+ * cluster's own rules may guarantee less, as `async` does. So every later epoch carries the point, and no
+ * member that lacks it becomes primary unless an operator accepts the loss.
+ *
+ * Restored data gets a promotion point too. No replication rule covers restored data, and the data that it
+ * replaces would satisfy every rule.
  */
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { ChangeOf } from "../applied.ts";
@@ -12,15 +16,24 @@ import type { ClusterState, Lineage, Reign } from "../state.ts";
 
 type Part = Pick<Reign, "tookOverAt">;
 
-/** Whether WAL that ends here has that point. Each later epoch began with it, but a member may have received only an earlier part. */
+/**
+ * Checks whether WAL that ends at the given position includes the promotion point. Every later epoch started
+ * with that point, but a member may have received only an earlier part of the WAL.
+ */
 export function hasTakeoverPoint({ tookOverAt: point }: Part, { epoch, lsn }: EpochPosition): boolean {
   return point === undefined || (epoch >= point.epoch && lsn >= point.lsn);
 }
 
-/** From this level on restores have such a point, and recoveries override it. */
+/**
+ * From this feature level on, a restore sets a promotion point, and a recovery of the Raft group overrides
+ * the point.
+ */
 const LEVEL = 7;
 
-/** Whether an operator has recovered the group from this member with its data, whatever that is. */
+/**
+ * Checks whether an operator has recovered the Raft group from this member, and has thereby accepted whatever
+ * data the member has.
+ */
 export function isRecoveredWith(
   { reign, featureLevel }: Pick<ClusterState, "reign" | "featureLevel">,
   memberId: MemberId,
@@ -28,7 +41,10 @@ export function isRecoveredWith(
   return featureLevel >= LEVEL && reign?.appointedAt === null && endsFor(reign, memberId);
 }
 
-/** The part of the next reign. What a person has given up is asked of nobody again. */
+/**
+ * Returns the promotion point of the next epoch. If an operator has accepted a successor that lacks the
+ * point, the point moves back to that successor's position, so that the lost WAL is never required again.
+ */
 export function takeoverAtAppointment(
   state: ClusterState,
   { memberId, position, timelines }: ChangeOf<"appoint">,
@@ -36,7 +52,7 @@ export function takeoverAtAppointment(
 ): Part {
   const { following, reign, acceptedLoss, featureLevel } = state;
   const isAccepted = acceptedLoss?.memberId === memberId && position !== null;
-  // The last timeline of restored data counts as written in the epoch that begins with it.
+  // The last timeline of restored data is recorded as written in the epoch that starts with that data.
   const isRestored = position !== null && listedEpoch(timelines, position.timeline) === epoch;
   if (isAccepted && isRestored && featureLevel >= LEVEL)
     return { tookOverAt: { ...position, epoch, isRestored } };
@@ -47,7 +63,10 @@ export function takeoverAtAppointment(
   return { tookOverAt: hasTakeoverPoint({ tookOverAt }, left) ? tookOverAt : left };
 }
 
-/** The part of a reign whose primary is promoted. The WAL may have ended within a record, and the new timeline begins before that record. */
+/**
+ * Returns the corrected promotion point once the primary is promoted, or no field if it needs no correction.
+ * The received WAL may have ended inside a record, and the new timeline then starts before that record.
+ */
 export function takeoverAtPromotion({ tookOverAt }: Part, { ancestors }: Lineage): Part {
   const lsn = ancestors.at(-1)?.endLsn;
   return tookOverAt !== undefined && lsn !== undefined && lsn < tookOverAt.lsn

@@ -1,83 +1,102 @@
-/** What a following site has found when it tried what it would need as the writer. */
+/**
+ * Defines the results of a readiness test, in which a standby cluster tests what it would need as the primary
+ * site. Stored and sent fields call this test a `trial`.
+ */
 import type { MemberId } from "../../base/ids.ts";
 
-/** `untried`: nothing is known for or against it. */
+/** The outcome of one check. `untried` means that it could not be tested, so nothing is known either way. */
 export type CheckState = "ready" | "lacking" | "untried";
 
-/** One line of the result. */
+/** The result of a readiness test for one subject. */
 export interface Check {
   readonly subject: string;
   readonly state: CheckState;
-  /** Whole sentences, with the way out. They name the site, so they can be read on both. */
+  /** Whole sentences that include the remedy. They name the site, so that they can be read on both sites. */
   readonly text: string;
 }
 
-/** The whole result. It has no line about what neither site has. */
+/** The complete result of a readiness test. It has no check for a feature that neither site uses. */
 export interface SiteTrial {
   readonly checks: readonly Check[];
-  /** Since its oldest part was tried. */
+  /** The time since the oldest part of the test was run. */
   readonly ageMs: number;
 }
 
-/** The subject whose lack stops a handover: two writers' WAL in one archive cannot be taken apart again. */
+/**
+ * The subject of the one check whose failure prevents a site switchover. WAL from two primaries in one
+ * archive cannot be separated again.
+ */
 export const SEPARATE_ARCHIVE = "separate-archive";
 
-/** Storage that works is tried this often. */
+/** The interval at which working storage is tested. */
 export const STORAGE_TRIAL_MS = 300_000;
 
-/** An older result says nothing of the present. */
+/** The age after which a test result says nothing about the present. */
 export const TRIAL_STALE_MS = 2 * STORAGE_TRIAL_MS;
 
-/** What one host has found of one thing. */
+/** One host's result for one check. */
 export interface Verdict {
   readonly state: CheckState;
-  /** A clause. */
+  /** The reason for the result, as a clause. */
   readonly why: string;
 }
 
 /**
- * The files that the hosts of a following site write into their archive for the time of a trial, and that the writing site looks for in its
- * own. Each host has one name, so the next trial replaces what an earlier one has left. No restore asks for such a name.
+ * The test files that the hosts of a standby cluster write into their WAL archive during a test, and that the
+ * primary site searches for in its own archive. Each host always uses the same file name, so the next test
+ * replaces any leftover file. No restore asks for such a name.
  */
 export interface TrialFiles {
-  /** Those of the members. */
+  /** The ids of the members, from which the file names are derived. */
   readonly ids: readonly string[];
-  /** Their contents, which differ from trial to trial. */
+  /** The contents of the files, which differ from test to test. */
   readonly nonce: string;
 }
 
-/** `write` tries the storage and leaves the files, `seek` looks for another site's, and `remove` ends the trial. */
+/**
+ * The steps of a storage test. `write` tests the storage and leaves the test files in it, `seek` searches for
+ * another site's files, and `remove` deletes the files.
+ */
 export const TRIAL_STEPS = ["write", "seek", "remove"] as const;
 
 /** A host's answer to one of `TRIAL_STEPS`. */
 export interface StorageTrial {
-  /** Absent: it has none. */
+  /** The result for the WAL archive. Absent if the host has no archive. */
   readonly archive?: Verdict;
   readonly backups?: Verdict;
-  /** After `write`: its file is in the archive. After `seek`: one of the files is. */
+  /**
+   * After `write`, whether the host's test file is in the archive. After `seek`, whether one of the other
+   * site's files is.
+   */
   readonly hasFile?: boolean;
-  /** After `write`: the file went through pgBackRest's `archive-push`. After `seek`: it knows such files, as releases before 0.6.0 do not. */
+  /**
+   * After `write`, true if the file was stored with pgBackRest's `archive-push`. After `seek`, true if the
+   * host can find such files, which releases before 0.6.0 cannot.
+   */
   readonly usesPush?: boolean;
-  /** Of pgBackRest's repositories. Absent: none was read. */
+  /** Whether pgBackRest's repositories are encrypted. Absent if no repository was read. */
   readonly isEncrypted?: boolean;
 }
 
-/** The limits that standbys share, by name: on the writing site the highest of its members, and on the following one the lowest. */
+/**
+ * A site's values of `STANDBY_LIMITS`, by name. The primary site reports the highest value among its members,
+ * and a standby cluster the lowest.
+ */
 export interface SiteLimits {
   readonly running: Readonly<Record<string, number>>;
-  /** After a restart. */
+  /** The values after a restart. */
   readonly wanted: Readonly<Record<string, number>>;
-  /** The planned restart that goes on there. */
+  /** The operation id of the planned restart that is in progress on the site. */
   readonly restartId?: string;
-  /** Why the following site does not reach the writing one's limits in advance, as a clause. */
+  /** Why the standby cluster cannot raise its limits to the primary site's in advance, as a clause. */
   readonly whyNotRaised?: string;
 }
 
-/** The part of the leader's status in a cluster that follows. */
+/** The fields that the Raft leader of a standby cluster adds to its status. */
 export interface TrialReport {
   readonly trial?: SiteTrial;
-  /** The members that could not archive. Absent: none is known. */
+  /** The members that failed the test of the WAL archive. Absent if none is known to have failed. */
   readonly cannotArchive?: readonly MemberId[];
-  /** As in `SiteLimits`. */
+  /** Why the standby limits cannot be raised in advance, as in `SiteLimits`. */
   readonly whyNotRaised?: string;
 }

@@ -1,23 +1,27 @@
 /**
- * What a site remembers of a link that it has removed (`roadmap/0025-second-site.md`). It goes on saying the last thing that it had committed,
- * so a former writer that comes back still gives way. It believes nothing in return, and opens no route.
+ * Manages what a site remembers of a link that it has removed (`roadmap/0025-second-site.md`). The site keeps
+ * sending its last committed report, so that a former primary site that comes back is still demoted. It
+ * commits nothing from the answers, and the removed link opens no API route.
  */
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { type SiteRequest, siteOf } from "./exchange.ts";
 import type { OtherSite, Unlinked } from "./link.ts";
 
-/** Below it an unlink leaves nothing behind. */
+/** Below this feature level, a removed link is not remembered. */
 const UNLINKED_LEVEL = 7;
-/** The oldest is forgotten. */
+/** The number of removed links that are remembered. Beyond it, the oldest is forgotten. */
 const UNLINKED_MAX = 8;
 
-/** The links that nobody has confirmed the end of. */
+/** Returns the removed links whose removal no operator has confirmed yet. */
 export function unlinkedOf({ unconfirmed = [] }: ClusterState): readonly Unlinked[] {
   return unconfirmed.flatMap(({ unlinked }) => unlinked ?? []);
 }
 
-/** The state without its link. */
+/**
+ * Returns the state without its link. A link that was in use is remembered until an operator confirms its
+ * removal.
+ */
 export function withoutLink(state: ClusterState, { atMs, by }: Command): ClusterState {
   const { link, unconfirmed = [] } = state;
   if (link?.other == null || state.featureLevel < UNLINKED_LEVEL) return { ...state, link: null };
@@ -27,7 +31,10 @@ export function withoutLink(state: ClusterState, { atMs, by }: Command): Cluster
   return { ...state, link: null, unconfirmed: [...others, { subject: "unlinked-site", atMs, by, unlinked }] };
 }
 
-/** A site that is linked anew is not the one that was unlinked any more, and neither are hosts that all belong to it. */
+/**
+ * Forgets the removed links that the newly linked site `next` supersedes: those to the same cluster, and
+ * those whose hosts all belong to `next`.
+ */
 export function withoutSuperseded(state: ClusterState, next: OtherSite): ClusterState {
   const isSuperseded = ({ link: { other } }: Unlinked) =>
     other.clusterId === next.clusterId ||
@@ -38,7 +45,10 @@ export function withoutSuperseded(state: ClusterState, next: OtherSite): Cluster
   return left.length === 0 ? rest : { ...rest, unconfirmed: left };
 }
 
-/** Nothing in it is news to a site that was up to date. As no leader's word, it changes no address there. */
+/**
+ * Returns the message that is still sent to an unlinked site. It contains nothing new for a site that was up
+ * to date. It does not claim to come from a leader, so it changes no address on the other site.
+ */
 export function lastWordOf({ link, site }: Unlinked): SiteRequest {
   const report = { ...link.own, servedAt: link.own.tookAt };
   return { report, heard: link.theirs, site, isLeader: false, wal: null, mirrorHash: null };

@@ -1,4 +1,7 @@
-/** What a following site would lack as the writer: one list, for `status` on both sites, a handover and a promotion. Pure. */
+/**
+ * Computes the checks of a readiness test: what a standby cluster would lack as the primary site. The same
+ * list serves `status` on both sites, a site switchover and a promotion. All functions are pure.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Result } from "../../base/result.ts";
 import { type Member, shouldRun } from "../member.ts";
@@ -10,19 +13,24 @@ import { type HandoverNeeds, type Host, lacking, SET_LOGICAL, troubleKey } from 
 import { limitsBelow } from "./site-limits.ts";
 import { type Check, SEPARATE_ARCHIVE, type StorageTrial, type Verdict } from "./trials.ts";
 
-/** The last trial of the site's storage. */
+/** The results of the last test of the site's storage. */
 export interface StorageFindings {
   readonly hosts: ReadonlyMap<MemberId, Result<StorageTrial, string>>;
-  /** What the writing site has said when it looked for the hosts' files. Null: it was not asked. */
+  /**
+   * The primary site's result of searching its archive for the hosts' test files. Null if it was not asked.
+   */
   readonly theirs: Result<StorageTrial, string> | null;
 }
 
-/** All that is known to the following site's leader. */
+/** Everything that the Raft leader of the standby cluster knows for a readiness test. */
 export interface TrialView {
   readonly state: ClusterState;
   readonly hosts: ReadonlyMap<MemberId, Host>;
   readonly storage: StorageFindings;
-  /** As it was last heard. Null: the source is no linked site, or has not told them. */
+  /**
+   * The primary site's requirements, as last received. Null if the source is not a linked site, or has not
+   * reported them.
+   */
   readonly needs: HandoverNeeds | null;
   readonly wallMs: number;
 }
@@ -30,14 +38,14 @@ export interface TrialView {
 const TEXT_LENGTH_MAX = 900;
 const UNHEARD: Verdict = { state: "untried", why: "it does not answer" };
 
-/** Those that a handover or a promotion may appoint. */
+/** Returns the members that a site switchover or a promotion may make primary. */
 export function possibleWriters({ members, spec }: ClusterState): readonly Member[] {
   return members.filter(
     (member) => member.kind === "data" && shouldRun(member) && whyNeverPrimary(spec, member) === null,
   );
 }
 
-/** Each subject has at most one line. */
+/** Runs all checks. The result has at most one entry for each subject. */
 export function checksOf(view: TrialView): readonly Check[] {
   const subjects = {
     archive,
@@ -58,13 +66,17 @@ export function checksOf(view: TrialView): readonly Check[] {
   });
 }
 
-/** Null: neither site has that. */
+/** The outcome of one check. Null if neither site uses the feature. */
 type Line = Omit<Check, "subject"> | null;
 
 const lacks = (text: string): Line => ({ state: "lacking", text });
 const writerOf = ({ state }: TrialView) => state.link?.other?.name ?? "the source";
 
-/** The worst of the hosts' verdicts, with the names of those that have it. @param what such as "The archive". */
+/**
+ * Judges each member that may become primary, and returns the worst verdict with the names of the members
+ * that have it.
+ * @param what the subject of the sentence, such as "The archive".
+ */
 function onEach(view: TrialView, what: string, judge: (member: Member) => Verdict | null, wayOut = ""): Line {
   const found = possibleWriters(view.state).flatMap((member) => {
     const verdict = judge(member);
@@ -83,7 +95,10 @@ function onEach(view: TrialView, what: string, judge: (member: Member) => Verdic
   return { state, text: `${what} of ${view.state.name} ${how} ${told.join("; ")}.${rest}` };
 }
 
-/** @param missing the verdict on a host that has no such storage. Null: it needs none. */
+/**
+ * Returns a function that gives a member's verdict from the last storage test.
+ * @param missing the verdict for a host that has no such storage, or null if it needs none.
+ */
 function storageOn({ storage }: TrialView, part: "archive" | "backups", missing: Verdict | null) {
   return ({ id }: Member): Verdict | null => {
     const tried = storage.hosts.get(id);
@@ -123,7 +138,7 @@ function separateArchive(view: TrialView): Line {
   return needs?.hasArchive === true ? untried(why) : null;
 }
 
-/** Sentences, with the way out. */
+/** Returns the sentences, with the remedy, for two sites that share a WAL archive. */
 export function sharedArchive(follower: string, writer: string): string {
   return `${follower} and ${writer} share an archive: a file that ${follower} wrote into its own has shown up in that of ${writer}. After a promotion both could store different WAL under the same names. Give ${follower} a directory, a stanza or a repository of its own.`;
 }
@@ -211,7 +226,8 @@ function limits(view: TrialView): Line {
     if (host === undefined || own === undefined || (host.libraries === null && needs.libraries.length > 0))
       return { state: "untried", why: "PostgreSQL has not reported them" };
     const wanted = Object.fromEntries(Object.entries(own).map(([name, each]) => [name, each.wanted]));
-    // As a standby it runs with what the WAL demands, whatever is set.
+    // A standby runs with the values that the WAL demands, whatever is configured, so the configured values
+    // are checked too.
     const falling = limitsBelow(wanted, needs.limits)
       .filter((name) => limitsBelow(wanted, needs.wantedLimits ?? needs.limits).includes(name))
       .map((name) => `is set to ${name} = ${wanted[name]}, and the primary has ${needs.limits[name]}`);
@@ -250,6 +266,7 @@ function databases(view: TrialView): Line {
   });
 }
 
+/** Reports that the linked primary site has not sent its requirements, so that nothing could be compared. */
 function comparison(view: TrialView): Line {
   if (view.needs !== null || view.state.link == null) return null;
   return {

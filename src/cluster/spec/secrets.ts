@@ -1,31 +1,37 @@
 /**
- * Which parts of the cluster state are secret, by their place, and how they are masked. Names that people choose (of roles, databases,
- * members, rules) do not matter: a role can be called `secret_agent`, and is shown. A field that is not listed here is masked if its
- * name sounds secret, so a future field is hidden rather than shown. Of parameters, settings and the options of rules, `hiddenIn` decides.
+ * Defines which parts of the cluster state are secret, and masks them.
+ *
+ * Secrets are identified by their position in the state. The names that people choose for roles, databases,
+ * members and rules do not matter, so a role called `secret_agent` is shown. A field that is not listed in
+ * this file is masked if its name suggests a secret, so a future field is hidden rather than shown. For
+ * parameters, settings and the options of `pg_hba.conf` rules, `hiddenIn` decides.
  */
 
 import { MADE_KINDS, OBJECT_KINDS } from "../roles/grants.ts";
 import type { ClusterState } from "../state.ts";
 
-/** Which secrets a value contains. */
+/** Describes where the secrets are within a JSON value. */
 export type Place =
   | { readonly kind: "secret" }
-  /** An object with known fields. Other fields contain no secret, unless their names sound like it. */
+  /** An object with known fields. An unlisted field is a secret only if its name suggests one. */
   | { readonly kind: "fields"; readonly fields: Readonly<Record<string, Place>> }
-  /** An object with names as keys, or a list: all items have the same kind. */
+  /** A list, or an object whose keys are names that users choose. All items have the layout `each`. */
   | { readonly kind: "names"; readonly each: Place }
-  /** An object with PostgreSQL's parameters as keys. */
+  /**
+   * An object whose keys are parameters or rule options. A `Hides` function decides which of the values are
+   * secret.
+   */
   | { readonly kind: "settings" };
 
-/** Whether the value of this parameter is hidden. */
+/** Decides whether the value of a parameter is masked. */
 export type Hides = (parameter: string, value?: unknown) => boolean;
 
 const SECRET: Place = { kind: "secret" };
 const PLAIN = fields({});
-/** Parameters by name. */
+/** The layout of an object that maps parameter names to values. */
 const SETTINGS_PLACE: Place = { kind: "settings" };
 
-/** A rule for connections. */
+/** The layout of a `pg_hba.conf` rule. */
 export const RULE_PLACE: Place = fields({ options: SETTINGS_PLACE });
 
 const ROLE = fields({
@@ -35,10 +41,10 @@ const ROLE = fields({
   settings: SETTINGS_PLACE,
   databaseSettings: names(SETTINGS_PLACE),
 });
-/** Privileges, by role. */
+/** The layout of privileges, keyed by role. */
 const GRANTS = names(PLAIN);
 const OF_OBJECTS = Object.fromEntries(OBJECT_KINDS.map((kind) => [kind, names(GRANTS)]));
-/** By the role that creates objects. */
+/** The layout of default privileges, keyed by the role that creates the objects. */
 const DEFAULT_GRANTS = names(fields(Object.fromEntries(MADE_KINDS.map((kind) => [kind, GRANTS]))));
 const DATABASE = fields({
   settings: SETTINGS_PLACE,
@@ -51,7 +57,7 @@ const DATABASE = fields({
   logicalSlots: names(PLAIN),
 });
 
-/** A `ClusterSpec`, and the members' tags that a document has beside it. */
+/** The layout of a `ClusterSpec`, together with the members' tags that a spec document also has. */
 export const SPEC_PLACE: Place = fields({
   members: names(fields({ custom: names(PLAIN) })),
   postgres: fields({
@@ -66,7 +72,7 @@ export const SPEC_PLACE: Place = fields({
   declared: fields({ roles: names(ROLE), databases: names(DATABASE) }),
 });
 
-/** A `ClusterState`. */
+/** The layout of a `ClusterState`. */
 export const STATE_PLACE: Place = fields({
   spec: SPEC_PLACE,
   authority: fields({ privateKeyPem: SECRET }),
@@ -83,7 +89,7 @@ export const STATE_PLACE: Place = fields({
 });
 
 const SECRET_WORD = /secret|passw(?!ord_encryption)|passphrase|verifier|privatekey|hash$/i;
-/** Commands and connection strings, which people write passwords into. */
+/** PostgreSQL's parameters that are commands or connection strings. People write passwords into them. */
 const CARRIERS: ReadonlySet<string> = new Set([
   "archive_cleanup_command",
   "archive_command",
@@ -92,12 +98,14 @@ const CARRIERS: ReadonlySet<string> = new Set([
   "restore_command",
   "ssl_passphrase_command",
 ]);
-/** The same in settings of extensions and applications. */
+/**
+ * Matches the settings of extensions and applications whose names suggest a command or a connection string.
+ */
 const CARRIER_WORD =
   /\..*(?:command|program|script|conninfo|conn(?:ection)?_?str(?:ing)?|dsn|(?<![a-z])ur[il])$/i;
-/** In settings of applications, such as `app.api_token`. */
+/** Matches the settings of applications whose names suggest a secret, such as `app.api_token`. */
 const OWN_SECRET_WORD = /\..*(?:key|token|salt|credential)/i;
-/** In values that have parts of their own: connection strings and URLs. */
+/** This pattern and the next find a password inside a longer value: a connection string or a URL. */
 const PASSWORD_SAID = /(passw(?:or)?d\s*=\s*)(?:'[^']*'|\S+)/gi;
 const PASSWORD_IN_URL = /(:\/\/[^\s:/@]*:)[^\s@]+@/g;
 
@@ -111,43 +119,56 @@ function names(each: Place): Place {
   return { kind: "names", each };
 }
 
-/** Whether the value of a parameter is always secret, by the parameter's name. */
+/** Checks whether a parameter's name shows that its value is always a secret. */
 export function isSecretParameter(name: string): boolean {
   return SECRET_WORD.test(name);
 }
 
-/** The same, with the settings in which applications keep theirs. */
+/**
+ * Checks whether a name suggests a secret, like `isSecretParameter`, but also recognizes the keys and tokens
+ * of applications.
+ */
 export function isOwnSecret(name: string): boolean {
   return isSecretParameter(name) || OWN_SECRET_WORD.test(name);
 }
 
-/** Whether a parameter is a command or a connection string. */
+/** Checks whether a parameter is a command or a connection string. */
 export function isCarrier(name: string): boolean {
   return CARRIERS.has(name.toLowerCase()) || CARRIER_WORD.test(name);
 }
 
-/** Whether the value of a parameter may contain a secret, as far as its name tells. */
+/** Checks whether a parameter's name suggests that its value may contain a secret. */
 export function mayCarrySecret(name: string): boolean {
   return isCarrier(name) || isOwnSecret(name);
 }
 
-/** Whether a setting is a secret: by its name, or because a value for that name has come from a file. */
+/**
+ * Checks whether a setting is a secret, either by its name or because a value for that name was once read
+ * from a file (`fromFiles`).
+ */
 export function isSecretIn({ fromFiles }: Pick<ClusterState, "fromFiles">, name: string): boolean {
   return isOwnSecret(name) || fromFiles?.includes(name.toLowerCase()) === true;
 }
 
-/** The rule for every reader of the spec: secrets are hidden, and so are the commands and connection strings that may contain one. */
+/**
+ * Returns the hiding rule for ordinary readers of the spec. It hides secrets, and the commands and connection
+ * strings that may contain one.
+ */
 export function hiddenIn(state: Pick<ClusterState, "fromFiles">): Hides {
   return (name) => isCarrier(name) || isSecretIn(state, name);
 }
 
-/** The field of a change that makes these settings secrets. It is left out if they are, or if a member may not know it. */
+/**
+ * Returns the `fromFiles` field of a spec change, which records these settings as secrets. The field is
+ * omitted if all of them are secrets already, and below feature level 8, where a member may not know the
+ * field.
+ */
 export function newFromFiles(state: ClusterState, names: readonly string[] = []) {
   const fromFiles = names.filter((name) => !isSecretIn(state, name));
   return fromFiles.length === 0 || state.featureLevel < 8 ? {} : { fromFiles };
 }
 
-/** The kind of the value with this key in an object. */
+/** Returns the layout of the value under `key` in an object. */
 export function placeIn(place: Place, key: string, hides: Hides, value?: unknown): Place {
   switch (place.kind) {
     case "secret":
@@ -163,18 +184,21 @@ export function placeIn(place: Place, key: string, hides: Hides, value?: unknown
   }
 }
 
-/** The kind of the items of a list. */
+/** Returns the layout of the items of a list. */
 export function placeInList(place: Place): Place {
   return place.kind === "names" ? place.each : place;
 }
 
-/** The value at a path of the spec, with every secret masked. */
+/** Masks every secret in a value that lies at `path` in the spec. */
 export function maskedAt(path: readonly string[], value: unknown, hides: Hides): unknown {
   const place = path.reduce((at, key) => placeIn(at, key, hides, value), SPEC_PLACE);
   return masked(value, place, hides);
 }
 
-/** The value as JSON, with every secret masked. */
+/**
+ * Returns a copy of a JSON value with every secret masked.
+ * @param inText masks the passwords inside all other strings.
+ */
 export function masked(value: unknown, place: Place, hides: Hides, inText = maskedText): unknown {
   if (value === null || value === undefined) return null;
   if (place.kind === "secret") return MASK;
@@ -188,31 +212,38 @@ export function masked(value: unknown, place: Place, hides: Hides, inText = mask
   );
 }
 
-/** The value of a parameter or setting for a reader. An empty one is shown: it is no secret, and no file could stand for it. */
+/**
+ * Returns the value of a parameter or setting as a reader may see it. An empty value is never masked, because
+ * it is no secret, and it could not be supplied from a file.
+ */
 export function maskedSetting(name: string, value: string, hides: Hides): string {
   return value !== "" && hides(name, value) ? MASK : maskedText(value);
 }
 
-/** A text with masked passwords. */
+/** Masks the passwords in the connection strings and URLs of a text. */
 export function maskedText(text: string): string {
   return text.replace(PASSWORD_SAID, `$1${MASK}`).replace(PASSWORD_IN_URL, `$1${MASK}@`);
 }
 
-/** The same as the audit trail stores it below feature level 8, where a URL without a user keeps its password. */
+/**
+ * Masks a text as the audit trail does below feature level 8. Unlike `maskedText`, it leaves the password in
+ * a URL without a user name.
+ */
 export function maskedTextBefore8(text: string): string {
   return text.replace(PASSWORD_SAID, `$1${MASK}`).replace(/(:\/\/[^\s:/@]+:)[^\s@]+@/g, `$1${MASK}@`);
 }
 
-/** Whether a text contains a mask in place of a password. */
+/** Checks whether a text contains a mask instead of a password. */
 export function hasMask(text: string): boolean {
   const [said, inUrl] = [PASSWORD_SAID, PASSWORD_IN_URL].map((each) => text.match(each) ?? []);
   return [...(said ?? []), ...(inUrl ?? [])].some((found) => found.includes(MASK));
 }
 
 /**
- * The value that a caller means who got it masked and sends it back: the present one.
+ * Resolves a value that a caller may have received masked and sent back. The masked form of the current value
+ * stands for the current value.
  *
- * @returns null for a mask without a present value.
+ * @returns null if the value contains a mask that does not correspond to a current value.
  */
 export function unmasked(given: string, present: string | undefined): string | null {
   if (given === MASK) return present ?? null;

@@ -1,7 +1,9 @@
 /**
- * The versions of the spec as a hash chain. Each has its changes, author and reason, and a checksum of itself and the previous one.
- * Older specs are rebuilt by undoing changes from the present one backwards, and each is verified on the way
- * (`roadmap/0010-spec-history.md`).
+ * Keeps the versions of the spec as a hash chain (`roadmap/0010-spec-history.md`).
+ *
+ * Each version has its changes, author and reason, and a checksum that covers the version and the checksum of
+ * its predecessor. Older specs are not stored. They are rebuilt from the current spec by undoing changes,
+ * newest first, and each rebuilt spec is verified against its recorded hash.
  */
 
 import { hashJson } from "../../base/json-hash.ts";
@@ -16,12 +18,13 @@ import type { SpecChange, SpecVersion } from "./spec-version.ts";
 
 const VERSIONS_MAX = 200;
 /**
- * All changes together, as JSON. So a change by one command can be replaced by another, and both can be undone. Declared roles and
- * databases take many commands, and can be larger.
+ * The maximum size of the changes of all versions together, as JSON. It is twice the largest command, so that
+ * the change of one command can be replaced by another and both can be undone. Declared roles and databases
+ * are built up by many commands, so a change of them can be larger.
  */
 const BYTES_MAX = 2 * COMMAND_BYTES_MAX;
 
-/** Adds a version if the command has changed the spec. */
+/** Adds a version to the history if the command has changed the spec. */
 export function versioned(before: ClusterState | null, command: Command, applied: Applied): Applied {
   const { state } = applied;
   if (state === null || state.spec === before?.spec) return applied;
@@ -45,7 +48,10 @@ export function versioned(before: ClusterState | null, command: Command, applied
   return { ...applied, state: { ...state, specHistory: bounded([...history, version]) } };
 }
 
-/** The newest versions within the limits. Versions before one that cannot be undone are useless. */
+/**
+ * Returns the newest versions that fit into the limits. Versions before one that cannot be undone (`isFirst`)
+ * are dropped, because their specs cannot be rebuilt.
+ */
 function bounded(versions: readonly SpecVersion[]): readonly SpecVersion[] {
   const kept: SpecVersion[] = [];
   let bytes = 0;
@@ -58,7 +64,10 @@ function bounded(versions: readonly SpecVersion[]): readonly SpecVersion[] {
   return kept;
 }
 
-/** Each change adds one version, but the sizes of all are needed. */
+/**
+ * Caches the size of each version's changes. A spec change adds only one version, but needs the sizes of all
+ * versions.
+ */
 const sizes = new WeakMap<readonly SpecChange[], number>();
 
 function sizeOf(changes: readonly SpecChange[]): number {
@@ -69,14 +78,21 @@ function sizeOf(changes: readonly SpecChange[]): number {
   return size;
 }
 
+/**
+ * Drops the new value from a change, because it can be read from the spec. For a list, `put` records how many
+ * items were inserted.
+ */
 function withoutAfter({ after, ...change }: SpecChange): SpecChange {
   return change.at === undefined ? change : { ...change, put: listOf(after).length };
 }
 
-/** Why a version cannot be shown. */
+/** The reason why the spec of a generation cannot be rebuilt. */
 export type NoVersion = "unknown-generation" | "chain-broken";
 
-/** The spec of a kept generation, or the present one. Not every generation changed the spec. */
+/**
+ * Rebuilds the spec as it was at a generation, which must be the current one or within the retained history.
+ * Not every generation changed the spec, so the newest version up to that generation applies.
+ */
 export function specAt(state: ClusterState, generation: number): Result<ClusterSpec, NoVersion> {
   const { specHistory = [] } = state;
   if (generation > state.generation) return err("unknown-generation");
@@ -103,7 +119,10 @@ function isWhole({ checksum, ...said }: SpecVersion): boolean {
   return checksum === hashJson(said);
 }
 
-/** All kept versions, oldest first, after verifying them and the present spec. */
+/**
+ * Returns all retained versions, oldest first, after verifying their checksums and the hash of the current
+ * spec.
+ */
 export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], "chain-broken"> {
   const { specHistory = [], spec } = state;
   const newest = specHistory.at(-1);
@@ -121,7 +140,10 @@ export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], 
   return ok(newestFirst.reverse());
 }
 
-/** @param spec of the version that made the change. */
+/**
+ * Adds the new value `after`, which the history does not store, to a change.
+ * @param spec the spec of the version that made the change.
+ */
 function withAfter({ put, ...change }: SpecChange, spec: unknown): SpecChange {
   const there = change.path.reduce((value, key) => (isRecord(value) ? own(value, key) : undefined), spec);
   const { at } = change;
@@ -129,15 +151,15 @@ function withAfter({ put, ...change }: SpecChange, spec: unknown): SpecChange {
   return after === undefined || "after" in change ? change : { ...change, after };
 }
 
-/** The version that last set a value. */
+/** A value of the spec, with the version that last set it. */
 export interface Blame {
   readonly path: readonly string[];
   readonly value: unknown;
-  /** Null: the value is older than the oldest kept version. */
+  /** Null if the value is older than the oldest retained version. */
   readonly version: SpecVersion | null;
 }
 
-/** The version of each value in the present spec. A list counts as one value. */
+/** Returns each value of the current spec with the version that last set it. A list counts as one value. */
 export function blame({ spec, specHistory = [] }: ClusterState): readonly Blame[] {
   const newestFirst = specHistory.toReversed();
   return leavesOf(spec).map(({ path, value }) => ({
@@ -151,7 +173,7 @@ function touches(changed: readonly string[], path: readonly string[]): boolean {
   return changed.every((key, index) => path[index] === key);
 }
 
-/** Every value with its path. A list counts as one value. */
+/** Returns every leaf of a JSON value with its path. A list counts as one leaf. */
 export function leavesOf(value: unknown, path: readonly string[] = []): readonly Omit<Blame, "version">[] {
   if (!isRecord(value)) return value === undefined ? [] : [{ path, value }];
   const keys = Object.keys(value).sort();
@@ -159,7 +181,10 @@ export function leavesOf(value: unknown, path: readonly string[] = []): readonly
   return keys.flatMap((key) => leavesOf(value[key], [...path, key]));
 }
 
-/** The changes that turn `before` into `after`. Both are JSON. Identical objects are skipped. */
+/**
+ * Returns the changes that turn the JSON value `before` into `after`. Objects that both values share are not
+ * descended into.
+ */
 export function changesBetween(
   before: unknown,
   after: unknown,
@@ -180,7 +205,10 @@ export function changesBetween(
   ];
 }
 
-/** The part between the common beginning and the common end. */
+/**
+ * Returns the one change that replaces the items between the common prefix and the common suffix of two
+ * lists, or no change if the lists are equal.
+ */
 function listChange(
   before: readonly unknown[],
   after: readonly unknown[],
@@ -198,12 +226,14 @@ function listChange(
   ];
 }
 
-/** The value before these changes, none of which is inside another. */
+/**
+ * Returns the value as it was before the changes. The path of one change must not lie inside that of another.
+ */
 export function undone(value: unknown, changes: readonly SpecChange[], depth = 0): unknown {
   const [first] = changes;
   if (first === undefined) return value;
   if (first.path.length === depth) return partBefore(value, first);
-  // Thousands of parts of one object may have changed, so it is copied once.
+  // The object is copied once for all changes, because thousands of its keys may have changed.
   const record = isRecord(value) ? value : {};
   const parts = new Map(Object.entries(record));
   for (const [key, within] of Map.groupBy(changes, ({ path }) => path[depth] ?? "")) {

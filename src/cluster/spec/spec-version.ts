@@ -1,4 +1,4 @@
-/** The form of the versions that `spec-history.ts` keeps. */
+/** The stored form of the spec's versions, which `spec-history.ts` adds to the cluster state. */
 import type { Generation } from "../../base/ids.ts";
 
 /** One version of the spec. */
@@ -6,35 +6,47 @@ export interface SpecVersion {
   readonly generation: Generation;
   /** A checksum over all other fields. */
   readonly checksum: string;
-  /** The checksum of the previous version. Null: none was kept. */
+  /**
+   * The checksum of the previous version. Null if no earlier version was stored when this version was added.
+   */
   readonly parent: string | null;
   /** The hash of the spec (`hashJson`). */
   readonly specHash: string;
+  /** The author of the change, as in `Command.by`. */
   readonly by: string;
-  /** The name of the token at that time, or from an identity provider. Null: there was none. */
+  /**
+   * The name that the author's token had at that time, or the author's name at an identity provider. Null if
+   * the author had no name.
+   */
   readonly byName: string | null;
   readonly reason: string | null;
-  /** Method and path. Null: the change did not come through the API. */
+  /** The HTTP method and path of the request. Null if the change did not come through the API. */
   readonly request: string | null;
   readonly atMs: number;
   /**
-   * The changes from the previous version, without `after`: the new values are in this version's spec, and so in the present one or in
-   * what a later version replaced. `versionsOf` adds them.
+   * The changes from the previous version. They are stored without `after`, because each new value is either
+   * in the present spec or in the `before` of a later version. `versionsOf` adds `after`.
    */
   readonly changes: readonly SpecChange[];
-  /** The version cannot be undone: it is the first one, or its changes were too large. Absent: it can. */
+  /**
+   * Set if the previous spec cannot be rebuilt from this version: either it is the first version, or its
+   * changes were too large to store.
+   */
   readonly isFirst?: true;
 }
 
 /** A difference from the previous version, at a path of keys. */
 export interface SpecChange {
   readonly path: readonly string[];
-  /** Absent: there was no value. */
+  /** The old value. Absent if the path had no value. */
   readonly before?: unknown;
-  /** Absent: the value was removed. */
+  /** The new value. Absent if the value was removed, and in a stored version (see `SpecVersion.changes`). */
   readonly after?: unknown;
-  /** In a list, from this index on: `before` was removed, `after` was inserted. Absent: it is no list, or all of it changed. */
+  /**
+   * For a change inside a list: the index at which the items of `before` were removed and the items of
+   * `after` were inserted. Absent if the value is not a list, or was replaced as a whole.
+   */
   readonly at?: number;
-  /** For a list without `after`: how many items were inserted. */
+  /** The number of items that were inserted into a list. It is stored in place of `after`. */
   readonly put?: number;
 }

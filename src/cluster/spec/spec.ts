@@ -1,3 +1,9 @@
+/**
+ * The spec is the desired state of the cluster. This file declares its sections and their defaults.
+ *
+ * Most optional fields are absent while they have their default value, so read them through functions such as
+ * `failoverOf`.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { BackupsSpec } from "../backup/backups-spec.ts";
 import type { PlacementSpec } from "../failover/placement.ts";
@@ -10,72 +16,97 @@ import { type BreakGlassPolicy, DEFAULT_BREAK_GLASS } from "../roles/break-glass
 import type { DeclaredSpec } from "../roles/declared.ts";
 
 /**
- * The settings of the cluster. They are replicated, and versioned by a generation. The members' own files contain
- * none of them.
+ * The cluster-wide settings. They are replicated through Raft, and versioned by a generation number. None of
+ * them is in a host's configuration file.
  */
 export interface ClusterSpec {
   readonly durability: Durability;
   readonly timing: Timing;
-  /** Absent: at most five voters. */
+  /** If absent, the cluster has at most five voters. */
   readonly consensus?: ConsensusSpec;
-  /** Absent: `defaultFailover`. */
+  /** If absent, `defaultFailover` supplies the failover settings. */
   readonly failover?: FailoverSpec;
-  /** Absent: the primary may be in any zone. */
+  /** If absent, the primary may be in any zone. */
   readonly placement?: PlacementSpec;
   /**
-   * Rules for connections. Absent: the default rules, by which applications log in with a password (`hba-own.ts`).
+   * The `pg_hba.conf` rules and ident maps. If absent, the default rules apply, by which applications log in
+   * with a password (`hba-own.ts`).
    */
   readonly access?: AccessSpec;
-  /** Declared roles and databases. Absent: none. */
+  /** The roles and databases that guacamole manages. If absent, it manages none. */
   readonly declared?: DeclaredSpec;
-  /** PostgreSQL's parameters. Absent: only PostgreSQL's own files count. */
+  /**
+   * PostgreSQL's parameters. If absent, the spec sets no parameter, and the values in PostgreSQL's own files
+   * apply.
+   */
   readonly postgres?: PostgresSpec;
-  /** Absent: the members replicate from the primary, and nobody else does through a slot. */
+  /**
+   * If absent, all standbys replicate from the primary, and no replication slot is declared for a consumer
+   * outside the cluster.
+   */
   readonly replication?: ReplicationSpec;
-  /** Standbys that may become primary read the primary's hot blocks. Absent: they do not. Level 8. */
+  /**
+   * If set, standbys that may become primary load the primary's hot blocks into memory. Needs feature level
+   * 8.
+   */
   readonly cache?: { readonly warmStandbys: true };
-  /** Absent: backups are made on request, and never removed. */
+  /** If absent, backups are made only on request, and are never removed. */
   readonly backups?: BackupsSpec;
-  /** Absent: pending restarts wait for an operator. */
+  /** If absent, pending restarts wait for an operator. */
   readonly maintenance?: MaintenanceSpec;
-  /** Absent: `DEFAULT_POOLER`. */
+  /** If absent, `DEFAULT_POOLER` applies. */
   readonly pooler?: PoolerSpec;
-  /** Absent: `DEFAULT_BREAK_GLASS`. */
+  /** If absent, `DEFAULT_BREAK_GLASS` applies. */
   readonly breakGlass?: BreakGlassPolicy;
   /**
-   * Identity providers and client certificates for the API. Absent: only guacamole's own
-   * tokens are accepted.
+   * The identity providers and client certificates that the API accepts. If absent, the API accepts only
+   * guacamole's own tokens.
    */
   readonly identity?: IdentitySpec;
 }
 
-/** By the follower's name: the name of the member that it follows, or `nearest` (`upstreams.ts`). */
+/** Maps a standby's name to the name of the member that it streams from, or to `nearest` (`upstreams.ts`). */
 export type Upstreams = Readonly<Record<string, string>>;
 
-/** How late a standby replays WAL. */
+/** The replay delay of a delayed standby. */
 export interface Delay {
   readonly ms: number;
-  /** Since 1970. It replays up to this moment at once, and stays there. Absent: it goes on, late. */
+  /**
+   * A time in milliseconds since 1970. The standby replays WAL up to this time without delay, and then stops
+   * replaying. If absent, the standby keeps replaying with its delay.
+   */
   readonly untilMs?: number;
 }
 
-/** By the standby's name. */
+/** Maps a standby's name to its replay delay. */
 export type Delays = Readonly<Record<string, Delay>>;
 
 export interface ReplicationSpec {
-  /** Names of physical replication slots for others than members, sorted. Absent: none. */
+  /**
+   * The sorted names of the physical replication slots for consumers that are not members. Absent if there
+   * are none.
+   */
   readonly slots?: readonly string[];
-  /** Members keep WAL for each other: also in replication slots, or only as much as `wal_keep_size` says. Absent: as `kept-wal.ts` says. */
+  /**
+   * How members retain WAL for each other. If true, they also use replication slots. If false, they retain
+   * only the configured `wal_keep_size`. If absent, they raise `wal_keep_size` as `kept-wal.ts` describes.
+   */
   readonly memberSlots?: boolean;
-  /** Members that follow another member. Absent: all follow the primary. */
+  /**
+   * The standbys that stream from another standby (cascading replication). If absent, all standbys stream
+   * from the primary.
+   */
   readonly upstreams?: Upstreams;
-  /** Standbys that replay WAL late. Absent: there are none. */
+  /** The delayed standbys. Absent if there are none. */
   readonly delays?: Delays;
-  /** How many bytes a second a clone copies at most. Absent: as many as it can. */
+  /** The rate limit of a clone, in bytes per second. If absent, a clone has no limit. */
   readonly cloneRateMax?: number;
 }
 
-/** The stored form, without defaults. Null: nothing differs from them. */
+/**
+ * Returns the stored form of the `replication` section, which omits default values. Returns null if all
+ * values are defaults.
+ */
 export function replicationWithoutDefaults({
   slots = [],
   memberSlots,
@@ -97,13 +128,16 @@ export function replicationWithoutDefaults({
 export interface PostgresSpec {
   readonly parameters?: ParameterLayers;
   /**
-   * `report`: ALTER SYSTEM changes of configured parameters are kept and reported. Absent: they are reverted and
-   * reported.
+   * With `report`, an `ALTER SYSTEM` change of a configured parameter is reported and stays in effect. If
+   * absent, the change is reported and reverted.
    */
   readonly drift?: "report";
 }
 
-/** The stored form, without defaults. Null: nothing differs from them. */
+/**
+ * Returns the stored form of the `postgres` section, which omits default values. Returns null if all values
+ * are defaults.
+ */
 export function postgresWithoutDefaults(
   parameters: ParameterLayers = {},
   drift: "correct" | "report" = "correct",
@@ -115,48 +149,56 @@ export function postgresWithoutDefaults(
   return Object.keys(said).length === 0 ? null : said;
 }
 
-/** The maximum number of voters. Other members are learners, and replace voters that are lost. */
+/** The settings of the Raft group. Members beyond `votersMax` are learners, which replace lost voters. */
 export interface ConsensusSpec {
   /**
-   * Odd, 1 to 7. An even number needs one more acknowledgement than the next lower odd one, and survives no more
-   * failures.
+   * The maximum number of voters, an odd number from 1 to 7. An even number would need one more
+   * acknowledgement than the next lower odd number, and would survive no more failures.
    */
   readonly votersMax: number;
 }
 
-/** How acknowledged commits are protected (`roadmap/0002-failover.md`). */
+/**
+ * The replication mode, which determines how acknowledged commits are protected (`roadmap/0002-failover.md`).
+ */
 export type Durability = QuorumDurability | AsyncDurability;
 
 /**
- * A commit is acknowledged when the primary and `synchronousStandbys` standbys have flushed it. No acknowledged
- * commit is lost.
+ * Synchronous replication: a commit is acknowledged when the primary and `synchronousStandbys` standbys have
+ * flushed it. No acknowledged commit is lost.
  */
 export interface QuorumDurability {
   readonly mode: "quorum";
-  /** k in `ANY k (…)`. If there are fewer standbys, all of them must acknowledge. */
+  /**
+   * The k in `synchronous_standby_names = 'ANY k (…)'`. If the cluster has fewer than k standbys, all of them
+   * must acknowledge.
+   */
   readonly synchronousStandbys: number;
   /**
-   * What happens with fewer than k standbys left. `block`: commits wait. `degrade`: fewer standbys must acknowledge,
-   * which is reported.
+   * What happens when fewer than k standbys remain. With `block`, commits wait. With `degrade`, guacamole
+   * lowers the number of standbys that must acknowledge, and reports it.
    */
   readonly onQuorumLoss: "block" | "degrade";
   /**
-   * A primary that does not know of its replacement cannot acknowledge commits, but it answers reads with old data.
-   * `refuse`: the primary needs a lease, as in `async`, and the next one is appointed only after the lease has ended.
-   * So it also stops without a majority. Absent: `allow`.
+   * A primary that does not know that it was replaced cannot acknowledge commits, but it still answers reads
+   * with old data. If this field is absent, such reads are allowed.
+   *
+   * With `refuse`, the primary needs a lease, as with `async` durability, and its successor is chosen only
+   * after the lease has expired. So the primary also stops when the Raft majority is lost.
    */
   readonly staleReads?: "refuse";
   /**
-   * While enough standbys in other zones than the primary's are up to date, only they count, so that each commit
-   * survives the loss of a zone. A member without a zone does not count as one in another zone.
+   * If set, only standbys outside the primary's zone are synchronous standbys, as long as enough of them are
+   * up to date. Then each commit survives the loss of a zone. A member without a zone is not treated as being
+   * in another zone.
    */
   readonly acrossZones?: true;
 }
 
 /**
- * The primary acknowledges commits alone, while it holds a lease. A failover may lose commits that the new primary
- * has not received. A standby that lacks more than `maxLagBytes` of the primary's last known WAL is not promoted
- * automatically.
+ * Asynchronous replication: the primary acknowledges commits without waiting for a standby, as long as it
+ * holds a lease. A failover may lose commits that the new primary has not received. A standby that lacks more
+ * than `maxLagBytes` of the primary's last known WAL is not promoted automatically.
  */
 export interface AsyncDurability {
   readonly mode: "async";
@@ -166,24 +208,29 @@ export interface AsyncDurability {
 /** What happens when the primary fails. */
 export interface FailoverSpec {
   /**
-   * When PostgreSQL crashes: `failover` promotes another member at once. `restart` waits for the crashed server, and
-   * promotes another member only if it does not come back. `auto`: `failover` with `quorum`, where nothing is lost by
-   * it, otherwise `restart`.
+   * What happens when the primary's PostgreSQL crashes. `failover` promotes another member at once. `restart`
+   * waits for the crashed server, and promotes another member only if the server does not come back. `auto`
+   * means `failover` with `quorum` durability, where a failover loses nothing, and `restart` otherwise.
    */
   readonly onCrash: "auto" | "failover" | "restart";
-  /** How long a failover waits for a primary that may restart, after a crash or when it is heard again. */
-  readonly restartMsMax: number;
   /**
-   * For this long after an automatic failover, a silent primary must be silent for twice as long before the next one.
+   * How long a failover waits for a primary that may restart, either after a crash or after its member has
+   * become reachable again.
    */
+  readonly restartMsMax: number;
+  /** For this long after an automatic failover, the heartbeat timeout for the primary is doubled. */
   readonly calmMs: number;
   /**
-   * If this many primaries in a row fail within `crashLoopMs` after their appointment, the next failover waits,
-   * the longer the longer that has gone on.
+   * The threshold of a crash loop. If `crashLoopCount` primaries in a row each fail within `crashLoopMs`
+   * after they were chosen, the next failover is delayed. The delay grows with the duration of the crash
+   * loop.
    */
   readonly crashLoopCount: number;
   readonly crashLoopMs: number;
-  /** If syncing a small file next to PostgreSQL's takes longer than this, the disk has stalled. */
+  /**
+   * A disk is considered stalled if an fsync of a small file next to PostgreSQL's files takes longer than
+   * this time.
+   */
   readonly diskStallMs: number;
 }
 
@@ -196,38 +243,47 @@ export const DEFAULT_FAILOVER: FailoverSpec = {
   diskStallMs: 3_000,
 };
 
-/** The configured failover settings, or the defaults. */
+/** Returns the configured failover settings, or the defaults. */
 export function failoverOf(spec: ClusterSpec): FailoverSpec {
   return spec.failover ?? defaultFailover(spec.timing);
 }
 
-/** A disk gets as much patience as its host. */
+/**
+ * Returns the default failover settings. With `isPatient`, a disk may stall for at least as long as its host
+ * may be unresponsive.
+ */
 export function defaultFailover({ suspectMs, isPatient }: Timing): FailoverSpec {
   const isLonger = isPatient === true && suspectMs > DEFAULT_FAILOVER.diskStallMs;
   return isLonger ? { ...DEFAULT_FAILOVER, diskStallMs: suspectMs } : DEFAULT_FAILOVER;
 }
 
-/** The configured k. 0: asynchronous. */
+/**
+ * Returns how many standbys must acknowledge a commit according to the spec, or 0 for asynchronous
+ * replication.
+ */
 export function synchronousStandbysOf({ durability }: ClusterSpec): number {
   return durability.mode === "quorum" ? durability.synchronousStandbys : 0;
 }
 
-/** Whether k may be reduced if too few standbys are left. */
+/**
+ * Checks whether the number of standbys that must acknowledge a commit may be lowered when too few standbys
+ * remain.
+ */
 export function mayDegrade({ durability }: ClusterSpec): boolean {
   return durability.mode === "async" || durability.onQuorumLoss === "degrade";
 }
 
-/** Whether a primary must stop answering reads before another one is appointed. */
+/** Checks whether a primary must stop answering reads before its successor is chosen. */
 export function refusesStaleReads({ durability }: Pick<ClusterSpec, "durability">): boolean {
   return durability.mode === "quorum" && durability.staleReads === "refuse";
 }
 
-/** Whether standbys in other zones are preferred as synchronous ones. */
+/** Checks whether standbys outside the primary's zone are preferred as synchronous standbys. */
 export function isAcrossZones({ durability }: ClusterSpec): boolean {
   return durability.mode === "quorum" && durability.acrossZones === true;
 }
 
-/** The stored form, without defaults. */
+/** Returns the stored form of the `quorum` settings, which omits default values. */
 export function quorumWithoutDefaults({
   staleReads,
   acrossZones,
@@ -243,26 +299,39 @@ export function quorumWithoutDefaults({
   };
 }
 
-/** Whether the primary acknowledges commits alone, under a lease. */
+/** Checks whether replication is asynchronous, so that the primary needs a lease to acknowledge commits. */
 export function isLeased({ durability }: ClusterSpec): boolean {
   return durability.mode === "async";
 }
 
 export interface Timing {
-  /** The time between two heartbeats of the Raft leader. With `isPatient` they are rarer at rest (`beatSlackMsOf`). */
+  /**
+   * The time between two heartbeats of the Raft leader. With `isPatient`, the interval is longer while the
+   * Raft group is idle (`beatSlackMsOf`).
+   */
   readonly heartbeatMs: number;
-  /** A follower that hears nothing starts an election after a random time between these two. */
+  /**
+   * A Raft follower that receives nothing from a leader starts an election after a random time between
+   * `electionMsMin` and `electionMsMax`.
+   */
   readonly electionMsMin: number;
   readonly electionMsMax: number;
-  /** A member that is silent for this long is suspected. */
+  /** The heartbeat timeout: a member that is unresponsive for this long is suspected to have failed. */
   readonly suspectMs: number;
-  /** `suspectMs` is the patience with every sort of silence (`failover/patience.ts`). Absent: only with that of a host. Level 7. */
+  /**
+   * If set, `suspectMs` is tolerated for every kind of unresponsiveness, such as a stalled disk or a frozen
+   * postmaster (`failover/patience.ts`). If absent, it is the timeout for an unresponsive host only. Needs
+   * feature level 7.
+   */
   readonly isPatient?: true;
-  /** How long a lease lasts (`async` durability). Absent: it follows from the other times. */
+  /**
+   * How long the primary's lease lasts (`async` durability). If absent, the duration is derived from the
+   * other times.
+   */
   readonly leaseMs?: number;
 }
 
-/** Each profile sets all times together, so that they fit each other. */
+/** The predefined timings. Each profile sets all times together, so that they fit each other. */
 export const TIMING_PROFILES = {
   "lan-fast": { heartbeatMs: 50, electionMsMin: 300, electionMsMax: 500, suspectMs: 600 },
   lan: { heartbeatMs: 75, electionMsMin: 500, electionMsMax: 800, suspectMs: 1000 },
@@ -271,7 +340,7 @@ export const TIMING_PROFILES = {
 
 const DEFAULT_VOTERS_MAX = 5;
 
-/** The configured maximum number of voters, or the default. */
+/** Returns the configured maximum number of voters, or the default. */
 export function votersMaxOf(spec: ClusterSpec): number {
   return spec.consensus?.votersMax ?? DEFAULT_VOTERS_MAX;
 }
@@ -282,25 +351,37 @@ export const DEFAULT_QUORUM: QuorumDurability = {
   onQuorumLoss: "block",
 };
 
-/** `maxLagBytes` is one WAL segment, which a streaming standby may lack for a moment. */
+/**
+ * The defaults of asynchronous replication. `maxLagBytes` is one WAL segment, which a streaming standby may
+ * lack for a moment.
+ */
 export const DEFAULT_ASYNC: AsyncDurability = { mode: "async", maxLagBytes: 16 * 1024 * 1024 };
 
-/** What releases before 0.5.0 began with. Every member understands it. */
+/** The spec with which releases before 0.5.0 formed a cluster. Members of every release understand it. */
 export const DEFAULT_SPEC: ClusterSpec = {
   durability: DEFAULT_QUORUM,
   timing: TIMING_PROFILES.lan,
 };
 
-/** Live migrations at the large clouds pause a host for up to 5 s, and its connections need a moment after that. */
+/**
+ * The heartbeat timeout of a new cluster. A live migration at a large cloud provider pauses a host for up to
+ * 5 s, and the host's connections need a moment to recover after that.
+ */
 const DEFAULT_PATIENCE_MS = 6_500;
 
-/** Elections stay quick: they harm no client. */
+/**
+ * The spec of a new cluster. Only the heartbeat timeout is long. Raft elections stay quick, because they harm
+ * no client.
+ */
 export const NEW_CLUSTER_SPEC: ClusterSpec = {
   ...DEFAULT_SPEC,
   timing: { ...TIMING_PROFILES.lan, suspectMs: DEFAULT_PATIENCE_MS, isPatient: true },
 };
 
-/** An election must outlast five heartbeats, or a single lost packet would replace the leader. */
+/**
+ * Checks that the times fit each other. For example, the election timeout must outlast five heartbeats, or a
+ * single lost packet would replace the leader.
+ */
 export function validateTiming(timing: Timing): Result<Timing, string> {
   if (timing.electionMsMin < 5 * timing.heartbeatMs) {
     return err(
@@ -317,7 +398,8 @@ export function validateTiming(timing: Timing): Result<Timing, string> {
       `suspectMs (${timing.suspectMs}) must be at least four times heartbeatMs (${timing.heartbeatMs})`,
     );
   }
-  // Programs that are older than the patience set any lease that fits `lan`.
+  // API clients that predate `isPatient` may set any lease that is valid for the `lan` profile, so a longer
+  // heartbeat timeout does not raise the minimum.
   const leaseMsMin =
     2 * Math.min(timing.suspectMs, timing.isPatient === true ? TIMING_PROFILES.lan.suspectMs : Infinity);
   if (timing.leaseMs !== undefined && timing.leaseMs < leaseMsMin) {
@@ -327,7 +409,7 @@ export function validateTiming(timing: Timing): Result<Timing, string> {
   return ok(timing);
 }
 
-/** The configured policy, or the default. */
+/** Returns the configured break-glass policy, or the default. */
 export function breakGlassPolicyOf(spec: ClusterSpec): BreakGlassPolicy {
   return spec.breakGlass ?? DEFAULT_BREAK_GLASS;
 }

@@ -1,16 +1,19 @@
-/** A member's tags for load balancers, from all places that can have some. */
+/** Merges a member's tags for load balancers from all their sources. */
 import { CUSTOM_TAG, type MemberTags } from "../member.ts";
 
+/** The tags of a member that affect the answers to load balancers. */
 export interface Balancing {
-  /** `no-load-balance`: health checks send readers to other standbys. */
+  /** True with the tag `no-load-balance`: the health checks then send readers to other standbys. */
   readonly isExcluded: boolean;
-  /** The tags in `custom`, for `?tag_NAME=VALUE`. */
+  /** The tags in `custom`, which a health check can require with `?tag_NAME=VALUE`. */
   readonly tags: Readonly<Record<string, string>>;
 }
 
 /**
- * @param ofFile guacamole.toml, which wins where several have a tag.
- * @param ofFormer the manager of a server that is not taken over yet: load balancers get the answers that it gave.
+ * Merges the tags.
+ * @param ofFile the tags in guacamole.toml, which win if several sources have the same tag.
+ * @param ofFormer the tags from the former manager of a server that is not adopted yet, so that load
+ * balancers get the same answers as before.
  */
 export function balancingOf(ofFile: Balancing, tags?: MemberTags, ofFormer?: Balancing): Balancing {
   return {
@@ -19,7 +22,7 @@ export function balancingOf(ofFile: Balancing, tags?: MemberTags, ofFormer?: Bal
   };
 }
 
-/** `dc=ams, disk=ssd`. Null: that is not its form. */
+/** Parses custom tags such as `dc=ams, disk=ssd`. Returns null if the text has another format. */
 export function parseCustomTags(text: string): Readonly<Record<string, string>> | null {
   const tags = text
     .split(/[\s,]+/)

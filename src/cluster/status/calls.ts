@@ -1,7 +1,11 @@
+/** Declares the calls between hosts that collect status information on request. */
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { HostSurvey, ServerUsage } from "./host-survey.ts";
 
-/** A host's disks, and whom it hears. A screen waits for it, so a host that is frozen is given up soon. */
+/**
+ * Asks a host for its disks, and for the members that it can reach. A user waits for the answer, so the
+ * deadline for a frozen host is short.
+ */
 export const SURVEY_HOST = hostCall({
   method: "survey-host",
   deadlineMs: 1_000,
@@ -9,7 +13,9 @@ export const SURVEY_HOST = hostCall({
   answer: trusted<HostSurvey>,
 });
 
-/** The connections and the size of a member's PostgreSQL. Releases before 0.6.0 do not answer. */
+/**
+ * Asks a member for the connection count and the size of its PostgreSQL. Releases before 0.6.0 do not answer.
+ */
 export const READ_USAGE = hostCall({
   method: "read-usage",
   deadlineMs: 3_000,

@@ -1,10 +1,16 @@
-/** Data checksums are each server's own: `pg_checksums` changes them, and WAL does not carry that. */
+/**
+ * Data checksums are a setting of each single server: `pg_checksums` changes the setting, and the WAL does
+ * not replicate that change.
+ */
 import { isOpen, type MemberStatus } from "../observation.ts";
 
-/** Members of a lower feature level do not tell. */
+/** Members below this feature level do not report whether they have data checksums. */
 const TOLD_FROM_LEVEL = 7;
 
-/** By the member's last look at its server, whatever the release of its supervisor. Null: it is not known. */
+/**
+ * Returns whether a member's server has data checksums, or null if that is unknown. The answer comes from the
+ * member's last SQL probe, so the release of its supervisor does not matter.
+ */
 export function hasChecksums(status: MemberStatus | null | undefined): boolean | null {
   if (status == null || (status.featureLevel ?? 0) < TOLD_FROM_LEVEL || !isOpen(status.postgres)) return null;
   return !("lacksChecksums" in status.postgres);

@@ -1,61 +1,75 @@
-/** PostgreSQL reserves no WAL sender for anybody, and connections only for superusers. Members share both with all others. */
+/**
+ * Detects when other clients leave too few of a primary's WAL senders or connections for the members.
+ * PostgreSQL reserves no WAL senders, and reserves connections only for superusers. So members compete for
+ * both with all other clients.
+ */
 
+/** The limit of a server's WAL senders or connections, and how many are in use. */
 export interface Pool {
-  /** For connections: without those that are reserved. */
+  /** The limit. For connections, it excludes the reserved ones. */
   readonly allowed: number;
   readonly used: number;
 }
 
-/** Somebody who is not guacamole. */
+/** A session or WAL sender of a client other than guacamole. */
 export interface Occupant {
   readonly pid: number;
   readonly role: string;
   readonly application: string;
 }
 
-/** What a primary has given out. */
+/** The use of a primary's WAL senders and connections. */
 export interface Crowd {
   readonly senders: Pool;
   readonly connections: Pool;
-  /** Those of them that poolers have opened for their clients. Absent: none. */
+  /** How many of the connections the poolers have opened for their clients. Absent if there are none. */
   readonly pooled?: number;
-  /** `application_name` of guacamole's senders and sessions. */
+  /** The `application_name` of each of guacamole's WAL senders and sessions. */
   readonly ownNames: readonly string[];
-  /** The newest first. */
+  /** The WAL senders of other clients, newest first. */
   readonly foreignSenders: readonly Occupant[];
-  /** The newest session that is in no transaction. Null: there is none. */
+  /** The newest session of another client that is idle outside a transaction. Null if there is none. */
   readonly idleSession: Occupant | null;
 }
 
-/** Others have taken so much that fewer are left than members may need. */
+/** Reports that other clients have left fewer WAL senders or connections than the members may need. */
 export interface Shortage {
   readonly allowed: number;
   readonly left: number;
   readonly needed: number;
 }
 
+/** The shortages on a primary, which its status reports as `crowding`. */
 export interface Crowding {
   readonly senders?: Shortage;
-  /** `pooled` as in `Crowd`. */
+  /** `pooled` is the number of connections that the poolers have opened for their clients. */
   readonly connections?: Shortage & { readonly pooled?: number };
 }
 
-/** libpq speaks English to guacamole. After these words it passes on a server's severity and message, which are in any language. */
+/**
+ * Extracts the server's message from libpq's error for a refused login. libpq's part of the error is in
+ * English, because guacamole runs it so. After "failed:" come the server's severity and message, which may be
+ * in any language.
+ */
 export const REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server | pg_\w+: |$)/m;
 
 /**
- * Whether a server has refused one of guacamole's logins for a reason that is not the login's own: it is full, or it starts or stops. libpq
- * tells no SQLSTATE of a login, but any other refusal names the role, the database or the parameter in every language.
+ * Checks whether a server has refused one of guacamole's logins for a reason that does not concern the login
+ * itself: the server is full, starting or stopping. libpq reports no SQLSTATE for a login, but every other
+ * refusal names the role, the database or the parameter, in every language.
  */
 export function lacksConnection(message: string): boolean {
   const words = REFUSAL.exec(message)?.[1];
   return words !== undefined && !/guacamole_|postgres|template1|max_wal_senders/.test(words);
 }
 
-/** One for the files, and one for WAL. */
+/** A clone needs one WAL sender for the files, and one for the WAL. */
 export const SENDERS_OF_CLONE = 2;
 
-/** Null: there is room for every standby to stream or to be rewound, and for a clone besides. */
+/**
+ * Returns the shortages on a primary. Returns null if there is capacity for every standby to stream or to be
+ * rewound, and for one clone in addition.
+ */
 export function crowdingOf(
   { senders, connections, pooled = 0, foreignSenders }: Crowd,
   standbys: number,

@@ -1,16 +1,18 @@
 /**
- * Damaged pages that a member's PostgreSQL has counted (`pg_stat_database.checksum_failures`). A crash or a reset of the statistics clears
- * that counter and leaves the damage, so the cluster state keeps the finding until the data is replaced or somebody confirms it.
+ * Records damaged pages that a member's PostgreSQL has counted (`pg_stat_database.checksum_failures`). A
+ * crash or a reset of the statistics clears that counter but leaves the damage. So the cluster state retains
+ * the finding until the data is replaced or an operator confirms the finding.
  */
 import { type Applied, accept, type ChangeOf, refuse, withMember } from "../applied.ts";
 import { type ChecksumFailure, type Member, openDamageOf, UPGRADED_DATA } from "../member.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
 /**
- * Compares the server's latest checksum failure with the member's record. Further failures add nothing to an unconfirmed record, so a
- * page that is read all the time does not fill the Raft log.
+ * Compares the server's latest checksum failure with the member's record, and returns the command that
+ * updates the record. Further failures do not change an unconfirmed record, so a damaged page that is read
+ * all the time does not fill the Raft log.
  *
- * @param dataId names the data directory that the server runs on.
+ * @param dataId identifies the data directory that the server runs on.
  * @returns null if the record is up to date.
  */
 export function damageToNote(
@@ -18,7 +20,7 @@ export function damageToNote(
   dataId: string,
   failure: ChecksumFailure | null,
 ): ChangeOf<"note-damage"> | null {
-  // A major upgrade gives the same files a new id.
+  // A major upgrade gives the same files a new data ID.
   const isOfThisData = damage !== undefined && (damage.dataId === dataId || dataId.startsWith(UPGRADED_DATA));
   const knownUntilMs = isOfThisData ? (damage.confirmedUntilMs ?? Number.POSITIVE_INFINITY) : 0;
   if (failure !== null && failure.atMs > knownUntilMs)
@@ -26,7 +28,7 @@ export function damageToNote(
   return damage === undefined || isOfThisData ? null : { kind: "note-damage", memberId, damage: null };
 }
 
-/** Replaces or removes a member's record. */
+/** Replaces or removes a member's damage record. */
 export function noteDamage(state: ClusterState, { memberId, damage }: ChangeOf<"note-damage">): Applied {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -34,12 +36,15 @@ export function noteDamage(state: ClusterState, { memberId, damage }: ChangeOf<"
   return accept(withMember(state, damage === null ? sound : { ...sound, damage }));
 }
 
-/** Ends the warning of every member. The records stay, because PostgreSQL still counts the failures that were confirmed. */
+/**
+ * Confirms the damage of every member, which clears the warnings. The records stay, because PostgreSQL still
+ * counts the confirmed failures.
+ */
 export function withDamageConfirmed(state: ClusterState, atMs: number): ClusterState {
   return state.members.reduce((confirmed, member) => {
     const damage = openDamageOf(member);
     if (damage === null) return confirmed;
-    // The clock of the member's host may be ahead of the one that has timed the confirmation.
+    // The clock of the member's host may be ahead of the clock that has timed the confirmation.
     const confirmedUntilMs = Math.max(atMs, damage.atMs);
     return withMember(confirmed, { ...member, damage: { ...damage, confirmedUntilMs } });
   }, state);

@@ -1,30 +1,36 @@
-/** What a database needs of its host, and does not find there. */
+/**
+ * The types for problems that keep a database from working on one host, such as a missing library or
+ * collation. Statuses list these problems as `troubles`.
+ */
 import type { ChecksumFailure } from "../member.ts";
 
 export interface DatabaseTrouble {
   readonly database: string;
-  /** With `version` the database works, but its indexes on text may give wrong results. */
+  /**
+   * What fails: a login to the database, a missing library, a collation, or the version of a collation. With
+   * `version` the database works, but its indexes on text may give wrong results.
+   */
   readonly kind: "login" | "library" | "collation" | "version";
-  /** The library or collation. Empty: the database as a whole. */
+  /** The name of the library or collation. Empty if the problem concerns the entire database. */
   readonly name: string;
-  /** PostgreSQL's message, or what was found. */
+  /** PostgreSQL's error message, or a description of the finding. */
   readonly why: string;
 }
 
-/** What a server's list of databases shows without a session in any of them. */
+/** What a server's shared catalogs show about its databases, without a session in each database. */
 export interface DatabaseList {
   /** The databases that applications may use. */
   readonly names: readonly string[];
   readonly templateTroubles: readonly DatabaseTrouble[];
-  /** The latest one. Null: PostgreSQL has counted none since its statistics began. */
+  /** The latest checksum failure. Null if PostgreSQL has counted none since its statistics were reset. */
   readonly checksumFailure: ChecksumFailure | null;
 }
 
-/** What a member found when it tried each database of its own server. */
+/** The result of a member's test of each database on its server. */
 export interface DatabasesStatus {
-  /** The first `TROUBLES_MAX`, by `byWeight`. */
+  /** The first `TROUBLES_MAX` problems, in the order of `byWeight`. */
   readonly troubles: readonly DatabaseTrouble[];
-  /** Some databases were not tried yet, or there are more troubles. Absent: these are all. */
+  /** Set if some databases have not been tested yet, or if there are more problems than are listed. */
   readonly isPartial?: true;
 }
 
@@ -32,7 +38,10 @@ export const TROUBLES_MAX = 20;
 
 const KINDS: readonly DatabaseTrouble["kind"][] = ["login", "library", "collation", "version"];
 
-/** The same order on each host, so that lists that were cut short can be compared. */
+/**
+ * Sorts problems by severity, and then by name. The order is the same on each host, so that truncated lists
+ * can be compared.
+ */
 export function byWeight(a: DatabaseTrouble, b: DatabaseTrouble): number {
   const [one, other] = [`${a.database}\0${a.name}`, `${b.database}\0${b.name}`];
   return KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || Number(one > other) - Number(one < other);

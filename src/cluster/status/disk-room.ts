@@ -1,49 +1,60 @@
-/** When a disk has little room left, and what a member reports of such a disk. */
+/** Defines when a disk is low on space, and what a member reports about a low disk. */
 
-/** What a member keeps on a disk. `member`: guacamole's `data-dir`. `state`: the supervisor's directory. */
+/**
+ * What a member stores on a disk. `member` is guacamole's `data-dir`, and `state` is the supervisor's
+ * directory.
+ */
 export type DiskPlace = "data" | "wal" | "tablespace" | "state" | "member" | "backups";
 
-/** `kept`: data beside the data directory, of clones, rewinds and restores. `other`: whatever was not found in any place. */
+/**
+ * A category of files that use disk space. `kept` is data that clones, rewinds and restores have left beside
+ * the data directory. `own` is guacamole's files. `other` is all space that was not found in any of the
+ * member's directories.
+ */
 export type RoomTaker = "tables" | "temporary" | "wal" | "logs" | "kept" | "backups" | "own" | "other";
 
-/** A file system, by `statfs(2)`. */
+/** The free and used space of a file system, from `statfs(2)`. */
 export interface Room {
-  /** For users other than root. */
+  /** The space that is available to users other than root. */
   readonly freeBytes: number;
   readonly usedBytes: number;
   readonly freeInodes: number;
-  /** 0: the file system has no such limit. */
+  /** Zero if the file system has no limit on inodes. */
   readonly totalInodes: number;
 }
 
 /** One file system that a member uses. */
 export interface SeenDisk extends Room {
-  /** The directory of the first place. */
+  /** The directory of the first entry in `places`. */
   readonly path: string;
   readonly places: readonly DiskPlace[];
 }
 
-/** One that is full, or nearly so. */
+/** A file system that is full, or nearly full. */
 export interface LowDisk extends SeenDisk {
   readonly lacks: "bytes" | "inodes";
-  /** The largest first. Absent: not measured yet. */
+  /** The categories of files that use the disk, largest first. Absent until they have been measured. */
   readonly takers?: readonly Taken[];
 }
 
+/** How much of a disk one category of files uses. */
 export interface Taken {
   readonly by: RoomTaker;
-  /** The directory or file that takes most of it. Null: not known. */
+  /** The largest directory or file of the category. Null if it is unknown. */
   readonly path: string | null;
-  /** Bytes or inodes: what the disk lacks. */
+  /** The amount in bytes or in inodes, whichever the disk lacks. */
   readonly amount: number;
 }
 
 const MB = 2 ** 20;
 const GB = 2 ** 30;
-/** A disk at its limit would otherwise be reported and forgotten by turns. */
+/**
+ * A disk that was low needs this factor more free space to recover. Otherwise the warning for a disk at its
+ * limit would come and go.
+ */
 const RELIEF = 1.25;
 
-/** What a disk is about to run out of. Null: nothing. */
+/** Returns what a disk is about to run out of, or null if it has enough of both bytes and inodes. */
 export function lackOf(room: Room, wasLow: boolean): LowDisk["lacks"] | null {
   const factor = wasLow ? RELIEF : 1;
   const lacksBytes = room.freeBytes < factor * wantedBytes(room.freeBytes + room.usedBytes);
@@ -52,19 +63,26 @@ export function lackOf(room: Room, wasLow: boolean): LowDisk["lacks"] | null {
   return lacksBytes ? "bytes" : null;
 }
 
-/** With this much free space a disk of that size is not low, also if it was. */
+/** Returns the free space with which a disk of this size is not low, even if it was low before. */
 export function reserveOf(sizeBytes: number): number {
   return RELIEF * wantedBytes(sizeBytes);
 }
 
-/** A tenth of a huge disk lasts for months, and a tenth of a tiny one is less than a file of WAL. */
+/**
+ * Returns the free space below which a disk is low: normally a tenth of its size. The limit is lower for a
+ * huge disk, where a tenth lasts for months, and higher for a tiny disk, where a tenth is less than one WAL
+ * segment.
+ */
 function wantedBytes(sizeBytes: number): number {
   const ofTiny = Math.min(sizeBytes / 4, 64 * MB);
   const ofHuge = Math.max(sizeBytes / 50, 10 * GB);
   return Math.max(ofTiny, Math.min(sizeBytes / 10, ofHuge));
 }
 
-/** Writes fail before the very last block is taken. */
+/**
+ * Checks whether a low disk is full. Less than a megabyte is taken as full, because writes fail before the
+ * very last block is used.
+ */
 export function isFull({ lacks, freeBytes, freeInodes }: LowDisk): boolean {
   return lacks === "bytes" ? freeBytes < MB : freeInodes === 0;
 }

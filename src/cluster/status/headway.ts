@@ -1,26 +1,44 @@
 import { ENDS_AT_START } from "./start-failure.ts";
 
-/** Whether PostgreSQL's long work advances, as its supervisor sees it without SQL (`supervisor/process/headway-watch.ts`). */
+/**
+ * The progress of PostgreSQL's long-running work, as its supervisor observes it without SQL
+ * (`supervisor/process/headway-watch.ts`). Statuses carry it as `headway`.
+ */
 export interface Headway {
-  /** Since the work was last seen to advance. Absent: it was not seen to. */
+  /** The time since the work was last seen to advance. Absent if no progress has been seen. */
   readonly advancedAgoMs?: number;
-  /** A clean stop is under way, and its checkpoint is not written yet. The supervisor ends one that stands still. */
+  /**
+   * Set while a clean shutdown is under way and its checkpoint is not written yet. The supervisor aborts a
+   * shutdown that makes no progress.
+   */
   readonly isShuttingDown?: true;
-  /** Whether that checkpoint is written, and the WAL senders of all members have ended. Absent: no such stop is under way. */
+  /**
+   * Whether the shutdown checkpoint is written, and the WAL senders of all members have exited. Absent if no
+   * such shutdown is under way.
+   */
   readonly hasSentAll?: boolean;
 }
 
-/** The work that a look asks about. `recovery`: a start, a crash recovery or a promotion. A shutdown is watched unasked. */
+/**
+ * The kinds of work whose progress a member can ask its supervisor for. `recovery` is a start, a crash
+ * recovery or a promotion. A shutdown is always watched.
+ */
 export const WATCHED_WORK = ["checkpoint", "recovery"] as const;
 export type WatchedWork = (typeof WATCHED_WORK)[number];
 
-/** Not the type `Observation`, whose file imports this one. */
+/**
+ * The part of an `Observation` that is needed. That type cannot be imported, because its file imports this
+ * one.
+ */
 interface Observed {
   readonly statusAtMs: number;
   readonly status: { readonly headway?: Headway; readonly startProblem?: string };
 }
 
-/** By the observer's clock. Minus infinity: no advance is reported, or the server only begins its start again and again. */
+/**
+ * Returns when a member's work last advanced, by the observer's clock. Returns minus infinity if no progress
+ * is reported, or if the server exits at each start and so only repeats the same work.
+ */
 export function advancedAtMs(observation: Observed | undefined): number {
   const agoMs = observation?.status.headway?.advancedAgoMs;
   const isInVain = observation?.status.startProblem?.startsWith(ENDS_AT_START) === true;

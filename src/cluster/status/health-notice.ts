@@ -1,34 +1,45 @@
+/**
+ * What a member sends to its supervisor, so that the supervisor can answer load balancers while the member
+ * does not.
+ */
 import type { HealthView } from "./health.ts";
 
 /**
- * Where a member answers load balancers. Its supervisor, which outlives it, answers on the same ports, with the same certificates, while
- * the member does not.
+ * The ports on which a member answers load balancers. The supervisor outlives the member, and answers on the
+ * same ports, with the same certificates, while the member does not.
  */
 export interface HealthPlace {
+  /** The port with TLS, or null if there is none. */
   readonly secure: {
     readonly hostname: string;
     readonly port: number;
     readonly certificates: readonly PortCertificate[];
   } | null;
-  /** Without TLS. */
+  /** The port without TLS, or null if there is none. */
   readonly plain: { readonly hostname: string; readonly port: number } | null;
-  /** The member's executable: whatever lies there is started next. */
+  /** The path of the member's executable. The next member process is started from the file at this path. */
   readonly program: string;
 }
 
 export interface PortCertificate {
   readonly cert: string;
   readonly key: string;
-  /** Shown only to who asks for this name. Absent: to everybody. */
+  /**
+   * The certificate is presented only to clients that ask for this name (SNI). If absent, it is presented to
+   * every client.
+   */
   readonly serverName?: string;
 }
 
-/** What a supervisor takes for the member's word of life. `nothing`: it shares no port, or not yet. */
+/**
+ * Which messages the supervisor takes as evidence that the member is alive: only health `notices`, or also
+ * its `look` requests (`looks`). `nothing` means that the supervisor shares no port, or not yet.
+ */
 export type Hearing = "nothing" | "notices" | "looks";
 
-/** What the member tells its supervisor at each change. */
+/** The data for health checks that the member sends to its supervisor at each change. */
 export interface HealthNotice {
   readonly view: HealthView | null;
-  /** What else stands in the answers to GET. */
+  /** The further fields of the response to a GET request. */
   readonly body: Readonly<Record<string, unknown>>;
 }

@@ -1,3 +1,10 @@
+/**
+ * Decides the answers to the health checks of load balancers, from the status of one member and the cluster
+ * state. The member and its supervisor both use these pure functions.
+ *
+ * The paths and status codes are Patroni's, so that existing HAProxy configurations work. One difference is
+ * intended: `/primary` answers 200 only while PostgreSQL acknowledges writes.
+ */
 import { parseByteSize } from "../../base/byte-size.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
@@ -10,15 +17,11 @@ import { type ClusterState, rulesOf } from "../state.ts";
 import type { Balancing } from "./balancing.ts";
 import { isReigning, isWritable, type ReigningState } from "./writable.ts";
 
-/**
- * Answers health checks, from the status of one member and the cluster state. Paths and status codes are Patroni's,
- * which existing HAProxy configurations use. One difference is intended: `/primary` answers 200 only while PostgreSQL
- * acknowledges writes.
- */
+/** The answer to one health check, with its reason. */
 export interface Verdict {
   readonly isOk: boolean;
   readonly reason: string;
-  /** Absent: 200 or 503. */
+  /** If absent, the HTTP status is 200 or 503, according to `isOk`. */
   readonly status?: 404;
 }
 
@@ -27,36 +30,54 @@ export function statusCodeOf({ isOk, status }: Verdict): 200 | 404 | 503 {
   return status ?? (isOk ? 200 : 503);
 }
 
-/** Everything that the answers depend on. It contains no secrets, because the supervisor gets it, too. */
+/**
+ * Everything that the answers to health checks depend on. It contains no secrets, because it is also sent to
+ * the supervisor.
+ */
 export interface HealthView {
   readonly selfId: MemberId;
-  /** The member's last status. Null: there is none yet. */
+  /** The member's last status. Null if it has none yet. */
   readonly self: Pick<MemberStatus, "memberId" | "postgres" | "promises"> | null;
   readonly state: HealthState;
-  /** The last known WAL position of a primary. Null: none is known. */
+  /** The last known WAL position of a primary. Null if none is known. */
   readonly primaryLsn: Lsn | null;
-  /** The primary answers now. */
+  /** True if the primary is responding at present. */
   readonly isPrimarySeen: boolean;
-  /** As in `Patience`. Absent: an older release. */
+  /**
+   * The timeouts for a stalled disk (`diskMs`) and for an unresponsive host (`hostMs`), as in `Patience`.
+   * Absent if the member is of an older release.
+   */
   readonly diskMs?: number;
   readonly hostMs?: number;
-  /** There may be a new primary that is unknown here. Absent: the member would know of it. */
+  /**
+   * True if there may be a new primary that this host does not know of. Absent in the member's view, because
+   * the member would know of a new primary.
+   */
   readonly mayBeOver?: boolean;
-  /** The sessions of this primary end, because it reaches nobody. So it may show commits that its successor does not have. Absent: not so. */
+  /**
+   * Set if this primary is cut off from the other members, so that its sessions are being terminated. It may
+   * show commits that its successor does not have.
+   */
   readonly isCutOff?: true;
-  /** Its data is not what the member had (`known-data.ts`). Absent: it is. */
+  /** Set if the data directory is not the one that the member had before (`known-data.ts`). */
   readonly isUnknown?: true;
-  /** PostgreSQL runs, and lets no application in (`refusal.ts`). Absent: it does. */
+  /** Set if PostgreSQL runs, but refuses the sessions of all applications (`refusal.ts`). */
   readonly isRefusing?: true;
-  /** A database lets nobody in here, and does on the primary and on another standby (`fitness.ts`). Absent: not so. */
+  /**
+   * Set if at least one database refuses sessions on this member, while the primary and another standby
+   * accept them (`fitness.ts`).
+   */
   readonly isUnfit?: true;
-  /** The cluster follows a primary elsewhere, and this member is to stream from it. Absent: not so. */
+  /** Set if this member is the standby leader of a standby cluster, which streams from the remote primary. */
   readonly isHead?: true;
-  /** Absent: the host has none. */
+  /** The state of the host's pooler. Absent if the host has no pooler. */
   readonly pooler?: PoolerState;
-  /** Absent: it is not `closed`, or an older release. */
+  /**
+   * Why the pooler has closed its port. Absent if the pooler is not `closed`, or if the member is of an older
+   * release.
+   */
   readonly poolerClosedFor?: ClosedFor;
-  /** This is a pod that is to get no pooled clients (`pooler-out.ts`). Absent: not so. */
+  /** Set if this member is a pod that should get no pooled clients (`pooler-out.ts`). */
   readonly isPoolerOut?: true;
   readonly balancing: Balancing;
 }
@@ -89,14 +110,15 @@ export function healthStateOf(state: ClusterState): HealthState {
   };
 }
 
-/** Whether PostgreSQL may only be primary while it holds a lease. */
+/** Checks whether the primary may run only while it holds a lease. */
 export function reignsUnderLease({ reign, spec }: HealthState): boolean {
   return reign !== null && (refusesStaleReads(spec) || rulesOf(reign).some(({ isLeased }) => isLeased));
 }
 
 /**
- * If the supervisor does not answer, the state that SQL shows counts. But then nobody knows whether a lease is still
- * valid, so a primary that needs one does not count.
+ * Returns the status of PostgreSQL that health checks go by, or null if it serves no client. If the
+ * supervisor does not answer, the status from SQL is used. But then nobody knows whether a lease is still
+ * valid, so that status is not used for a primary that needs a lease.
  */
 function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
   if (self === null || isRefusing === true) return null;
@@ -107,8 +129,8 @@ function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | n
 }
 
 /**
- * This member is the primary of the present epoch, its PostgreSQL is promoted, no failover is running, and enough
- * standbys stream for a commit to be acknowledged.
+ * Passes if this member is the primary of the present epoch, its PostgreSQL is promoted, no failover is
+ * running, and enough standbys stream for a commit to be acknowledged.
  */
 function primary(view: HealthView | null): Verdict {
   const appointed = leader(view);
@@ -124,13 +146,17 @@ function primary(view: HealthView | null): Verdict {
 }
 
 /**
- * What the PostgreSQL is that ran here before guacamole, until it is taken over: load balancers keep it when its former manager is gone.
- * Null: there is none, or it does not run.
+ * Returns the role of a PostgreSQL that ran on this host before guacamole and is not adopted yet. Load
+ * balancers thus keep using that server when its former manager is gone. Returns null if there is no such
+ * server, or if it does not run.
  */
 function existingServes({ self }: HealthView): "primary" | "standby" | null {
   return self?.postgres.kind === "foreign" ? (self.postgres.existing?.serves ?? null) : null;
 }
 
+/**
+ * Passes if this member is the appointed primary and is not fenced, even if it does not accept writes yet.
+ */
 function leader(view: HealthView | null): Verdict {
   if (view === null) return NOT_FORMED;
   const { self, state } = view;
@@ -149,7 +175,10 @@ function leader(view: HealthView | null): Verdict {
   return yes("this member is the cluster's primary");
 }
 
-/** As with Patroni it passes also while the source is away: readers stay. */
+/**
+ * As with Patroni, this check also passes while the remote primary is unreachable, so that readers keep their
+ * server.
+ */
 function standbyLeader(view: HealthView | null): Verdict {
   if (view?.isHead !== true) return no("this member is not the standby leader of a standby cluster");
   return postgresOf(view)?.kind === "standby"
@@ -177,8 +206,9 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
 }
 
 /**
- * Without a primary, the lag is measured from the last known position, or from the end of the standby's own WAL if
- * that is further. So readers keep their standby during a failover.
+ * Checks a standby's lag against the limit in the query. Without a primary, the lag is measured from the last
+ * known position, or from the end of the standby's WAL if that is further. So readers keep their standby
+ * during a failover.
  */
 function lagVerdict(view: HealthView, text: string | null, kind: "received" | "replayed"): Verdict {
   if (text === null) return yes("a running standby");
@@ -221,8 +251,8 @@ function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
 }
 
 /**
- * A primary also answers reads while no standby streams. But not before its first commits have reached the standbys:
- * until then the next failover could take back what it shows.
+ * Passes on a standby or on the primary. A primary also serves reads while no standby streams, but only once
+ * its first commits have reached the standbys. Until then the next failover could undo what it shows.
  */
 function readOnly(view: HealthView | null, query: URLSearchParams): Verdict {
   const asPrimary = primary(view);
@@ -233,7 +263,10 @@ function readOnly(view: HealthView | null, query: URLSearchParams): Verdict {
   return postgresOf(view)?.kind === "primary" && hasServed ? yes("the primary answers reads") : asPrimary;
 }
 
-/** Whether commits wait for this standby. `all`: each commit does. `some`: it is one of several. */
+/**
+ * Creates a check of whether commits wait for this standby. With `all`, every commit waits for it. With
+ * `some`, it is one of several of which a quorum must acknowledge. With `none`, no commit waits for it.
+ */
 function synchronous(kind: "all" | "some" | "none"): HealthCheck {
   return (view, query) => {
     const asReplica = replica(view, query);
@@ -266,7 +299,10 @@ function running(view: HealthView | null): Verdict {
     : no("PostgreSQL does not accept connections");
 }
 
-/** Without a primary a standby cannot stream, and is ready nevertheless, unless the query asks for more. */
+/**
+ * The check for `/readiness`. Without a primary a standby cannot stream, and is ready nevertheless, unless
+ * the query requires streaming.
+ */
 function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view?.isPoolerOut === true && query.get("pooler") !== "ignore")
     return no("the pooler of this pod does not serve, and another does: 'guacamole pooler show' says why");
@@ -282,13 +318,16 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES), kind);
 }
 
-/** A paused pooler passes: a load balancer that took it out would end the clients that wait in it for the next primary. */
+/**
+ * The check for `/pooler`. A paused pooler passes, because a load balancer that removed it would disconnect
+ * the clients that wait in it for the next primary.
+ */
 function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
   if (pooler === "read-only") return no("this is a standby cluster, so its poolers serve only reads");
-  // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
+  // With `http-check disable-on-404`, a 404 makes HAProxy send no new clients, and keep the present ones.
   const draining = query.get("drain") === "404" ? ({ status: 404 } as const) : {};
   if (view.poolerClosedFor === "ending") return { ...no(WHY_CLOSED.ending), ...draining };
   if (pooler === "closed" && view.poolerClosedFor !== undefined)
@@ -299,7 +338,7 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   return { ...no("this host is under maintenance"), ...draining };
 }
 
-/** `?tag_NAME=VALUE` applies to every role of PostgreSQL. */
+/** Adds the condition `?tag_NAME=VALUE` to a check, whether PostgreSQL is primary or standby. */
 function tagged(check: HealthCheck): HealthCheck {
   return (view, query, stalledReason) => {
     const verdict = check(view, query, stalledReason);

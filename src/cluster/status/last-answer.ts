@@ -1,4 +1,8 @@
-/** A load balancer ends the sessions of a server that fails its check. So while PostgreSQL is only silent, its last answer counts. */
+/**
+ * Bridges short periods in which PostgreSQL or the supervisor does not respond. A load balancer terminates
+ * the sessions of a server that fails its check. So while the server is merely unresponsive, health checks
+ * use its last answer for a limited time.
+ */
 import { patienceOf } from "../failover/patience.ts";
 import { type MemberStatus, servedAs } from "../observation.ts";
 import type { ClusterState } from "../state.ts";
@@ -6,18 +10,21 @@ import { reignsUnderLease } from "./health.ts";
 
 export interface LastAnswer {
   readonly status: MemberStatus;
-  /** When it was first seen. */
+  /** When this status was first seen. */
   readonly atMs: number;
-  /** Null: it is the present status. */
+  /** Since when the server has been unresponsive. Null if `status` is the present status. */
   readonly silentSinceMs: number | null;
 }
 
-/** A test of a disk that has waited for so long explains a look without an answer. */
+/** A disk test that has been pending for this long explains why a probe got no answer. */
 const STALLED_MS = 500;
-/** What remains of a lease is read at the start of a look. */
+/** The margin for the age of a lease's remaining time, which is read at the start of a probe. */
 const LOOK_MS = 1_000;
 
-/** Null: there is none that still counts. An exit or a refusal is an answer, and counts at once. */
+/**
+ * Updates the last answer with a new status. Returns null if no answer is still valid. An exit or a refusal
+ * is an answer too, and takes effect at once.
+ */
 export function lastAnswerAfter(
   before: LastAnswer | null,
   status: MemberStatus,
@@ -31,7 +38,7 @@ export function lastAnswerAfter(
   const { serverMs, diskMs } = patienceOf(state.spec);
   const waitsForDisk = status.disks?.some(({ pendingMs }) => (pendingMs ?? 0) >= STALLED_MS) === true;
   const limitMs = state.spec.timing.isPatient === true ? serverMs : waitsForDisk ? diskMs : 0;
-  // Nobody may be there to end the lease.
+  // If the supervisor does not respond, nobody may stop the primary when its lease expires.
   const mayBeOver =
     status.postgres.kind === "unknown" &&
     needsLease(before.status, state) &&
@@ -39,7 +46,10 @@ export function lastAnswerAfter(
   return mayBeOver || nowMs - silentSinceMs >= limitMs ? null : { ...before, silentSinceMs };
 }
 
-/** What health checks are answered from. */
+/**
+ * Returns the status from which health checks are answered: the last valid answer, or else the present
+ * status.
+ */
 export function asLastAnswered(
   status: MemberStatus,
   last: LastAnswer | null,

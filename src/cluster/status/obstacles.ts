@@ -1,80 +1,110 @@
-/** What a member has found to stand in the way of applications, outside guacamole. Only unresolved names affect decisions (`failover/risks.ts`). */
+/**
+ * The problems outside guacamole that a member has found, and that hinder applications or will do so. Of
+ * these, only unresolved host names affect decisions (`failover/risks.ts`).
+ */
 import type { Lsn } from "../../base/lsn.ts";
 
 export interface Obstacles {
-  /** Host names of other members that this host cannot resolve. Absent: there are none. */
+  /** The host names of other members that this host cannot resolve. Absent if there are none. */
   readonly names?: readonly UnresolvedName[];
-  /** Absent: this standby streams, has not tried for long, or gets a connection to the primary. */
+  /**
+   * Why this standby cannot connect to its primary. Absent if it streams, has only just begun to try, or can
+   * connect.
+   */
   readonly upstream?: UpstreamRefusal;
-  /** Only from a primary. Absent: far from it. */
+  /** Reported only by a primary. Absent if a wraparound is far away. */
   readonly wraparound?: Wraparound;
-  /** Only from a primary. Absent: the horizon moves, or no rows pile up behind it. */
+  /**
+   * Reported only by a primary. Absent if the xmin horizon advances, or if no dead rows accumulate behind it.
+   */
   readonly horizon?: HeldHorizon;
-  /** The oldest on a standby, while the primary reports one. Absent: there is none, or an older release. */
+  /**
+   * The oldest holder of the xmin horizon on a standby, while the primary reports a holder. Absent if there
+   * is none, or if the member is of an older release.
+   */
   readonly holder?: Holder;
 }
 
-/** The member's test login waits for a lock, and another way into the server shows that it works. */
+/**
+ * Reports that the member's test login waits for a lock, while another connection shows that the server
+ * works.
+ */
 export interface LockWait {
-  /** Null: not known. */
+  /** The locked catalog. Null if it is unknown. */
   readonly catalog: string | null;
-  /** Null: not known, or a prepared transaction. */
+  /** The process that holds the lock. Null if it is unknown, or if a prepared transaction holds the lock. */
   readonly holderPid: number | null;
 }
 
 export interface UnresolvedName {
   readonly host: string;
   readonly why: string;
-  /** This host connects to the addresses that the name last had, so no change of primary fails for it. Absent: it cannot, or an older release. */
+  /**
+   * Set if this host connects to the addresses that the name last had, so that no change of primary fails
+   * because of the name. Absent if the host cannot do that, or is of an older release.
+   */
   readonly isRemembered?: true;
 }
 
-/** A connection like the WAL receiver's fails. */
+/** The failure of a test connection that is made like the WAL receiver's. */
 export interface UpstreamRefusal {
-  /** host:port. */
+  /** The upstream server, as `host:port`. */
   readonly address: string;
-  /** In libpq's words. */
+  /** libpq's error message. */
   readonly why: string;
 }
 
-/** PostgreSQL is about to assign no more IDs of one kind, because VACUUM has not frozen the oldest. */
+/**
+ * Reports that PostgreSQL will soon refuse to assign transaction IDs or multixact IDs, because VACUUM has not
+ * frozen the oldest ones.
+ */
 export interface Wraparound {
   readonly kind: "transaction" | "multixact";
-  /** The one with the oldest ID. */
+  /** The database with the oldest ID. */
   readonly database: string;
-  /** How many more are assigned. */
+  /** How many more IDs PostgreSQL will assign. */
   readonly left: number;
-  /** What keeps VACUUM from freezing. Null: nothing is known to. */
+  /** What keeps VACUUM from freezing. Null if no cause is known. */
   readonly holder: Holder | null;
 }
 
+/**
+ * Something that holds back the xmin horizon, so that VACUUM can neither remove nor freeze newer row
+ * versions.
+ */
 export interface Holder {
   readonly kind: "prepared" | "slot" | "session" | "standby";
-  /** The transaction's identifier, the slot's name, the process id, or the standby's `application_name`. */
+  /**
+   * The prepared transaction's identifier, the slot's name, the session's process ID, or the standby's
+   * `application_name`.
+   */
   readonly name: string;
   readonly database: string | null;
-  /** Of a session. Absent, like `xid`: an older release. */
+  /** The role of a session. Like `xid`, it is absent if the member is of an older release. */
   readonly role?: string | null;
-  /** The oldest transaction whose rows it needs. */
+  /** The oldest transaction whose row versions the holder needs. */
   readonly xid?: string;
 }
 
-/** VACUUM has had to keep the rows of the same old transaction for long, while rows were changed. */
+/**
+ * Reports that the xmin horizon has stayed at the same old transaction for a long time, while rows were
+ * changed.
+ */
 export interface HeldHorizon {
   readonly forMs: number;
   readonly holder: Holder;
 }
 
-/** A physical slot that has a horizon. */
+/** A physical replication slot that has an `xmin` or a `catalog_xmin`. */
 export interface HoldingSlot {
   readonly name: string;
   readonly restartLsn: Lsn | null;
   readonly isActive: boolean;
-  /** Its user has logical slots. */
+  /** True if the slot has a `catalog_xmin`, which means that the standby that uses it has logical slots. */
   readonly holdsCatalogs: boolean;
 }
 
-/** The database with the oldest ID of a kind, and how many were assigned since. */
+/** The database with the oldest unfrozen ID of one kind, and the number of IDs that were assigned since. */
 export interface OldestId {
   readonly database: string;
   readonly age: number;
@@ -83,26 +113,37 @@ export interface OldestId {
 export interface IdAges {
   readonly transaction: OldestId;
   readonly multixact: OldestId;
-  /** The oldest. */
+  /** The oldest holder of the xmin horizon. */
   readonly holder: (Holder & { readonly age: number }) | null;
-  /** Rows that were updated or deleted, in all databases, since their statistics began. */
+  /** The number of rows that were updated or deleted in all databases since their statistics were reset. */
   readonly changedRows: number;
   readonly holdingSlots: readonly HoldingSlot[];
 }
 
-/** The horizon at the first look that showed it. */
+/**
+ * The present xmin horizon, with the time and the count of changed rows at the first check that showed it.
+ */
 export interface Standstill {
   readonly xid: string;
   readonly sinceMs: number;
   readonly changedRows: number;
 }
 
-/** Longer than most reports and dumps take. */
+/**
+ * How long the horizon must stay unchanged before it is reported. This is longer than most reports and dumps
+ * take.
+ */
 const STILL_MS = 3_600_000;
-/** Rows tell whether a database is idle. Transaction IDs do not: the member's own commits for an archive use some. */
+/**
+ * How many rows must have changed before an unchanged horizon is reported. Rows show whether a database is
+ * idle. Transaction IDs do not, because the member's commits for the WAL archive use some.
+ */
 const CHANGED_ROWS_MIN = 10_000;
 
-/** Updates the record. Null: nothing holds the horizon. */
+/**
+ * Updates the record of how long the xmin horizon has stayed unchanged. Returns null if nothing holds the
+ * horizon.
+ */
 export function seeStandstill(
   before: Standstill | null,
   { holder, changedRows }: IdAges,
@@ -110,11 +151,11 @@ export function seeStandstill(
 ): Standstill | null {
   if (holder?.xid === undefined) return null;
   if (before?.xid !== holder.xid) return { xid: holder.xid, sinceMs: nowMs, changedRows };
-  // Statistics may be reset.
+  // The statistics may have been reset.
   return { ...before, changedRows: Math.min(before.changedRows, changedRows) };
 }
 
-/** Null: it is no harm yet. */
+/** Returns the held horizon to report, or null if it does no harm yet. */
 export function heldHorizonOf(
   still: Standstill | null,
   { holder, changedRows }: IdAges,
@@ -125,14 +166,20 @@ export function heldHorizonOf(
   return forMs >= STILL_MS && changedRows - still.changedRows >= CHANGED_ROWS_MIN ? { forMs, holder } : null;
 }
 
-/** At this age PostgreSQL stops: three million before the IDs wrap around. */
+/** PostgreSQL stops assigning IDs at this age, three million IDs before they wrap around. */
 const AGE_MAX = 2 ** 31 - 1 - 3_000_000;
-/** About where PostgreSQL's own last resort begins (`vacuum_failsafe_age`). */
+/**
+ * A wraparound is reported when only this number of IDs remain. That is about where PostgreSQL's failsafe
+ * begins (`vacuum_failsafe_age`).
+ */
 const LEFT_TOLD = 500_000_000;
-/** A VACUUM that can freeze all but so many IDs ends the danger, so nothing younger is to blame. */
+/**
+ * A holder younger than this age is not blamed for a wraparound, because a VACUUM that can freeze all older
+ * IDs removes the danger.
+ */
 const HOLDER_AGE_MIN = 1_000_000_000;
 
-/** Null: there are plenty of both kinds. */
+/** Returns the approaching wraparound, or null if plenty of IDs of both kinds remain. */
 export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wraparound | null {
   const kind = multixact.age > transaction.age ? "multixact" : "transaction";
   const { database, age } = kind === "multixact" ? multixact : transaction;
@@ -141,7 +188,10 @@ export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wrapar
   return { kind, database, left, holder: holder !== null && holder.age >= HOLDER_AGE_MIN ? holder : null };
 }
 
-/** Without multixact IDs only some statements fail: those that lock a row together with another transaction. */
+/**
+ * Checks whether a wraparound has stopped all writes. Without multixact IDs only some statements fail: those
+ * that lock a row together with another transaction.
+ */
 export function stopsWrites(wraparound: Wraparound | undefined): boolean {
   return wraparound?.kind === "transaction" && wraparound.left === 0;
 }

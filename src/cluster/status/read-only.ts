@@ -1,16 +1,29 @@
-/** Where new sessions get `default_transaction_read_only = on` from, as a running server says it. */
+/** Describes where a running server's new sessions get `default_transaction_read_only = on` from. */
 
 export const READ_ONLY = "default_transaction_read_only";
 
-/** A primary that is cut off sets this beside `READ_ONLY`, so that its fence can be told from a user's setting. */
+/**
+ * A primary that is cut off sets this parameter together with `READ_ONLY`, so that its fencing can be
+ * distinguished from a user's setting.
+ */
 export const FENCE_MARK = "guacamole.cut_off";
 
-/** Below this level the primary may be of release 0.5.0, which fences without the mark. */
+/**
+ * Below this feature level the primary may be of release 0.5.0, which fences itself without setting
+ * `FENCE_MARK`.
+ */
 export const FENCE_MARK_FEATURE_LEVEL = 8;
 
+/** The settings that turn `default_transaction_read_only` on for new sessions. */
 export interface ReadOnlyDefaults {
-  /** The file whose value the server runs with; empty if no file has set it. Null: it is off. */
+  /**
+   * The configuration file that turns the parameter on for the server. Empty if the parameter is on but no
+   * file has set it, and null if it is off.
+   */
   readonly file: string | null;
-  /** Only from a primary: the first of ALTER ROLE and ALTER DATABASE, those for any role first. Null: any. */
+  /**
+   * The first of the settings by `ALTER ROLE` and `ALTER DATABASE` that turn the parameter on, starting with
+   * those for all roles. A null role or database means all of them. Only a primary reports these.
+   */
   readonly overrides: readonly { readonly role: string | null; readonly database: string | null }[];
 }

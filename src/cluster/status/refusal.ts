@@ -1,43 +1,52 @@
-/** A PostgreSQL that runs, and refuses new sessions for a reason that has nothing to do with the role that asks. */
+/**
+ * Describes a PostgreSQL that runs, but refuses new sessions for a reason that has nothing to do with the
+ * connecting role.
+ */
 import type { Lsn } from "../../base/lsn.ts";
 
 export type RefusalCause =
-  /** Its files in `/dev/shm` were removed. */
+  /** The server's shared memory files in `/dev/shm` were removed. */
   | "memory"
-  /** Its Unix socket was removed. Clients still get in by TCP. */
+  /** The server's Unix socket was removed. Clients can still connect by TCP. */
   | "socket"
-  /** The same, and it could not make another: the directory is gone, or not writable. */
+  /**
+   * The Unix socket was removed, and the server could not create another, because the directory is missing or
+   * not writable.
+   */
   | "socket-directory"
-  /** A file is missing or damaged, or the host lacks something. */
+  /** A file is missing or damaged, or the host lacks something that the server needs. */
   | "fault"
-  /** It has no connection, memory or file descriptor left. */
+  /** The server has run out of connections, memory or file descriptors. */
   | "full"
-  /** Somebody has begun to shut it down, and it waits for its sessions. */
+  /** Somebody has started a shutdown, and the server waits for its sessions to finish. */
   | "stopping";
 
 export interface Refusal {
   readonly cause: RefusalCause;
-  /** PostgreSQL's message, or what was seen. */
+  /** PostgreSQL's error message, or a description of the finding. */
   readonly why: string;
 }
 
 export interface LastingRefusal extends Refusal {
   readonly forMs: number;
-  /** Of a primary: WAL that has caused it ends here at the latest. Absent: not known. */
+  /** On a primary: an LSN by which any WAL that has caused the refusal has ended. Absent if it is unknown. */
   readonly writtenLsn?: Lsn;
 }
 
-/** After this time a refusal is acted on. A server that ends removes its socket, too. */
+/**
+ * How long a refusal must last before guacamole acts on it. A server that is just exiting removes its socket,
+ * too.
+ */
 export const REFUSAL_MS_MAX = 4_000;
 
-/** A new server on the same data does not have it. */
+/** Checks whether a restart of PostgreSQL on the same data removes the refusal. */
 export function isCuredByRestart({ cause }: Refusal): boolean {
   return cause === "memory" || cause === "socket";
 }
 
 /**
- * No application gets in. A full server is not among these: sessions come and go there, and a load balancer that took it for down would
- * end those that work.
+ * Checks whether the refusal locks out every application. A full server does not: sessions come and go there,
+ * and a load balancer that took the server for down would terminate the sessions that work.
  */
 export function keepsAllOut(refusal: Refusal | undefined): refusal is Refusal {
   return refusal?.cause === "memory" || refusal?.cause === "fault" || refusal?.cause === "stopping";

@@ -1,38 +1,60 @@
 /**
- * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say
- * may be a fault of the host, which a clone would meet again hours later. They are English by then (`READABLE_LOG` in `desired-settings.ts`).
+ * Classifies why PostgreSQL exits at each start, by the last error in its log. Only that message can show
+ * that a fresh clone would help. Any other failure may be a fault of the host, which a clone would meet again
+ * hours later. The log is in English by then (`READABLE_LOG` in `desired-settings.ts`).
  */
 
-/** Begins the `startProblem` of a server that has read its data. */
+/** The beginning of the `startProblem` of a server that exits after it has read its data. */
 export const ENDS_AT_START = "PostgreSQL ends at each start";
 
-/** Ends the `startProblem` of a server that has started once the changed parameters were left out. */
+/** The end of the `startProblem` of a server that started only after the changed parameters were left out. */
 export const RUNS_AS_BEFORE = "it runs with the old parameters; the configured ones need a restart";
 
-/** The messages of the C library, and of a tablespace without its directory. */
+/**
+ * Matches faults of the host: the error messages of the C library, and the message for a tablespace without
+ * its directory.
+ */
 const OF_HOST =
   /No such file|does not exist|No space|quota|Permission denied|not permitted|Input\/output|Read-only file|Too many open|allocate memory|Stale file/;
 
-/** What a recovery says where WAL, pages and control file contradict each other. A PANIC alone may be a full disk, in any language. */
+/**
+ * Matches the errors of a recovery in which the WAL, the pages and the control file contradict each other. A
+ * PANIC by itself proves no damage, because it may report a full disk, in any language.
+ */
 const OF_DATA =
   /invalid page|invalid (?:lp|max offset)|failed to add|unknown op code|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read (?:only )?\d+ of|read too few bytes/;
 
-/** @param fatal the line of PostgreSQL's log that says why it ended. */
+/**
+ * Checks whether an error shows damaged data, and no fault of the host.
+ * @param fatal the line of PostgreSQL's log that gives the reason for its exit.
+ */
 export function showsDamage(fatal: string): boolean {
   return OF_DATA.test(fatal) && !OF_HOST.test(fatal);
 }
 
-/** Names in lower case, each with the beginning of its value. Null: that may hold a secret. */
+/**
+ * The parameters that `ALTER SYSTEM` has set: each name in lower case, with the beginning of its value. The
+ * value is null if it may hold a secret.
+ */
 export type AlteredValues = readonly (readonly [name: string, value: string | null])[];
 
-/** Part of a member's status. */
+/** The part of a member's status that concerns PostgreSQL's start and configuration files. */
 export interface StartReport {
-  /** Why PostgreSQL does not start, or not with the configured parameters. Absent: it starts, or has not tried. */
+  /**
+   * Why PostgreSQL does not start, or does not start with the configured parameters. Absent if it starts, or
+   * if no start was attempted.
+   */
   readonly startProblem?: string;
-  /** Why PostgreSQL rejects the data directory's `postgresql.conf`, and what follows. Absent: it does not, or an older release. */
+  /**
+   * Why PostgreSQL rejects the data directory's `postgresql.conf`, and the consequence. Absent if it accepts
+   * the file, or if the member is of an older release.
+   */
   readonly configProblem?: string;
-  /** What ALTER SYSTEM has set there. Absent: an older release. */
+  /** What `ALTER SYSTEM` has set on this server. Absent if the member is of an older release. */
   readonly altered?: AlteredValues;
-  /** Debian's packaging would delete the data, and guacamole cannot change that. Absent: it would not, or an older release. */
+  /**
+   * Set if Debian's packaging would delete the data, and guacamole cannot prevent that. Absent otherwise, and
+   * if the member is of an older release.
+   */
   readonly debiansReach?: { readonly what: string; readonly remedy: string };
 }

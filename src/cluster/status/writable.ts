@@ -1,27 +1,34 @@
+/** Decides whether a primary accepts writes, and which synchronous standbys its commits wait for. */
 import type { MemberId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
 import type { MemberStatus, PostgresStatus, PrimaryStatus } from "../observation.ts";
 import { type ClusterState, type Cohort, type NamedMembers, type Reign, standbyNameOf } from "../state.ts";
 
-/** A standby that has flushed nothing of what it lacks for so long says nothing: its connection may outlive its host. */
+/**
+ * A standby that lacks WAL and has flushed nothing for this long is taken as unresponsive. Its open
+ * connection proves nothing, because a connection may outlive its host.
+ */
 export const MUTE_MS = 2_000;
 
-/** A time without writes that has not ended. */
+/** An ongoing period in which the cluster accepts no writes. */
 export interface Outage {
-  /** By the wall clock. */
+  /** When the outage began, by the wall clock. */
   readonly sinceMs: number;
-  /** False: it may have begun earlier. */
+  /** False if the outage may have begun earlier. */
   readonly isExact: boolean;
 }
 
-/** What `synchronous_standby_names` should say on the primary now. While a cohort is pending, the pending one. */
+/**
+ * Returns the value that `synchronous_standby_names` should have on the primary. A pending change of the
+ * synchronous standbys takes precedence.
+ */
 export function desiredSynchronousStandbyNames(state: ClusterState): string {
   const cohort = state.reign?.pendingCohort ?? state.reign?.cohort;
   return cohort === undefined ? "" : cohortNames(state, cohort);
 }
 
-/** The setting's text for a cohort. */
+/** Formats a set of synchronous standbys as a value of `synchronous_standby_names`. */
 export function cohortNames(state: NamedMembers, cohort: Cohort): string {
   return renderSynchronousStandbyNames(
     cohort.k,
@@ -29,10 +36,13 @@ export function cohortNames(state: NamedMembers, cohort: Cohort): string {
   );
 }
 
-/** What of the cluster state says who takes writes. */
+/** The part of the cluster state that determines which member accepts writes. */
 export type ReigningState = NamedMembers & Pick<ClusterState, "reign">;
 
-/** True while `status` is of the member that is appointed, and it has not promised to be over. */
+/**
+ * Checks whether a status is that of the appointed primary of an epoch that is not fenced, and the member has
+ * neither pledged against this epoch nor recorded a newer one.
+ */
 export function isReigning(
   reign: Reign | null,
   status: Pick<MemberStatus, "memberId" | "promises">,
@@ -47,13 +57,15 @@ export function isReigning(
 }
 
 /**
- * Whether a member's PostgreSQL takes writes: it is the appointed primary of a reign that is not being ended, it is out
- * of recovery, and enough of its cohort has flushed all the WAL that the server began with.
+ * Checks whether a member's PostgreSQL accepts writes. It must be the appointed primary of an epoch that is
+ * not fenced, it must be out of recovery, and enough of its synchronous standbys must have flushed all the
+ * WAL that it began with.
  *
- * Before that, what it shows may be gone after the next failover: commits from before its promotion or restart that nobody was told of, which
- * are on this server alone. (Raft's rule for reads: an entry of the leader's own term first.)
+ * Until they have, the next failover may undo what the primary shows: commits from before its promotion or
+ * restart that no client was notified of, and that exist only on this server. (Raft has the same rule for
+ * reads: the leader first commits an entry of its own term.)
  *
- * `appointed` and `writable` are two facts; load balancers are told this one.
+ * `appointed` and `writable` are two different facts, and load balancers are given the second.
  */
 export function isWritable(state: ReigningState, memberId: MemberId, postgres: PostgresStatus): boolean {
   const { reign } = state;
@@ -73,7 +85,10 @@ function hasQuorum(state: ReigningState, primary: PrimaryStatus): boolean {
   );
 }
 
-/** The cohort that commits wait for: a pending one from the moment in which the primary has its setting, and not only once it is settled. */
+/**
+ * Returns the synchronous standbys that commits wait for. A pending set applies as soon as the primary has
+ * its setting, even before the cluster state has settled the change.
+ */
 export function cohortInForce(
   state: NamedMembers,
   { cohort, pendingCohort }: Reign,
@@ -84,12 +99,18 @@ export function cohortInForce(
     : cohort;
 }
 
-/** Where the primary was restarted in place, or else where its history left the timeline before. */
+/**
+ * Returns the LSN at which the primary began to write: where it was restarted in place, or else where its
+ * timeline branched off the previous one.
+ */
 function beginningOf({ lineage }: Reign, { ancestors, restartedAtLsn }: PrimaryStatus): Lsn {
   return restartedAtLsn ?? (lineage?.ancestors ?? ancestors).at(-1)?.endLsn ?? LSN_ZERO;
 }
 
-/** The standbys of a cohort that stream from this primary now. */
+/**
+ * Returns those of the synchronous standbys that stream from this primary. A standby is left out if other WAL
+ * senders use the same name (`rivals`).
+ */
 export function streamingOf(
   state: NamedMembers,
   cohort: Cohort,

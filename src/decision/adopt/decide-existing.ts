@@ -1,4 +1,7 @@
-/** What a member does with a PostgreSQL that ran on its host before guacamole came. */
+/**
+ * Decides what a member does with a PostgreSQL that was on its host before guacamole: adopt it as the
+ * primary, adopt it as a standby, or leave it untouched.
+ */
 
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
@@ -7,7 +10,7 @@ import { upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
-/** The PostgreSQL that ran on this host before guacamole is to become the cluster's first primary. */
+/** Checks whether the existing PostgreSQL on this host is to become the cluster's first primary. */
 export function isTakingOver({ state, selfId }: MemberView): boolean {
   const { initialization, systemIdentifier } = state;
   return (
@@ -17,7 +20,10 @@ export function isTakingOver({ state, selfId }: MemberView): boolean {
   );
 }
 
-/** Its data was marked as the cluster's, or is about to be. */
+/**
+ * Plans the adoption of this host's server as the first primary. Its data already has the cluster's marker
+ * file, or is about to get it.
+ */
 export function decideTakeover({ state, postgres }: MemberView): Plan {
   if (postgres.kind === "absent") return wait("data-directory-missing");
   const inSpec = Object.keys(state.spec.postgres?.parameters?.cluster ?? {});
@@ -27,8 +33,9 @@ export function decideTakeover({ state, postgres }: MemberView): Plan {
 }
 
 /**
- * Data that no cluster has marked stays as it is, with one exception: a standby of the server that became the cluster's follows it without
- * a copy. Whether its WAL really is the primary's, the supervisor finds out before it stops anything (E1, E2).
+ * Decides what to do with foreign data. The data stays untouched, with one exception: a standby of the
+ * adopted primary is adopted too, without a clone. Before the supervisor stops anything, it verifies that the
+ * standby's WAL really is the primary's (E1 and E2 in `roadmap/0018-existing-servers.md`).
  */
 export function decideForeign(
   view: MemberView,
@@ -55,7 +62,10 @@ export function decideForeign(
   return act("taking-over", { kind: "take-over", clusterId: state.clusterId, asStandby });
 }
 
-/** One after the other, so that readers keep a standby. Who cannot be taken over holds up nobody. */
+/**
+ * Checks whether a member with a lower id has a standby to adopt first. Standbys are adopted one after the
+ * other, so that readers always have one. A member that is disconnected or reports a problem delays no other.
+ */
 function isOtherFirst({ state, selfId, observations }: MemberView, systemIdentifier: string): boolean {
   return state.members.some(({ id }) => {
     const seen = id < selfId ? observations.get(id) : undefined;
@@ -64,7 +74,7 @@ function isOtherFirst({ state, selfId, observations }: MemberView, systemIdentif
   });
 }
 
-/** Data on a member's host that is not the cluster's yet. Null: there is none. */
+/** Returns the PostgreSQL data on a member's host that is not the cluster's yet, or null if there is none. */
 function existingOf(postgres: PostgresStatus): ExistingData | null {
   return postgres.kind === "foreign" ? (postgres.existing ?? null) : null;
 }

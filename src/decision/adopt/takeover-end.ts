@@ -1,4 +1,7 @@
-/** How a takeover ends once its primary serves: with every member streaming, or with the reasons of those that do not. */
+/**
+ * Decides the outcome of an adoption once its primary accepts writes. The operation succeeds when every
+ * member streams, and otherwise fails with the reason of each member that does not.
+ */
 
 import { KEPT_AS_IT_IS, TO_HAVE_IT_CLONED } from "../../cluster/adopt/existing-data.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -9,12 +12,13 @@ import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../clust
 import { memberSays, STILL_MS_MAX } from "../members/decide-overdue.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 
-/** A failure that lasts so long does not pass by itself. */
+/** A member's problem or silence that lasts this long is not expected to resolve by itself. */
 const FAILING_MS_MAX = 60_000;
 
 /**
- * @param streams whether WAL of the primary arrives at a member now.
- * @param isProtected commits wait for the standbys as the settings say.
+ * Returns the next step of the adoption's operation, or null if there is nothing to record yet.
+ * @param streams checks whether a member receives the primary's WAL at present.
+ * @param isProtected whether commits wait for the standbys as the spec requires.
  */
 export function decideTakeoverEnd(
   view: ClusterView,
@@ -52,7 +56,9 @@ function namesOf(members: readonly Member[]): string {
   return members.map(({ name }) => name).join(", ");
 }
 
-/** Null: it may still get there by itself. */
+/**
+ * Returns why a member is not adopted. Returns null if the member may still become a standby without help.
+ */
 function whyLeft(view: ClusterView, { id, name }: Member, passedMs: number): string | null {
   const status = statusIfHeard(view, id);
   if (status === undefined) return silentMs(view, id) >= FAILING_MS_MAX ? memberSays(view, id) : null;
@@ -63,7 +69,7 @@ function whyLeft(view: ClusterView, { id, name }: Member, passedMs: number): str
     if (existing?.systemIdentifier !== view.state.systemIdentifier || existing.serves === "primary")
       return `${name}: its data ${KEPT_AS_IT_IS}: it is not a standby of the primary. ${TO_HAVE_IT_CLONED}.`;
   }
-  // A copy, and the replay after it, may show no progress for long.
+  // A clone or rewind, and the WAL replay after it, may show no progress for a long time.
   if (work !== null || postgres.kind === "starting") return null;
   return passedMs >= (detail === null ? STILL_MS_MAX : FAILING_MS_MAX) ? memberSays(view, id) : null;
 }

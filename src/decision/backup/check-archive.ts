@@ -1,6 +1,10 @@
 /**
- * Which file is fetched from the archive next, to know what can be restored, and what the answers add up to. Segments are positions on the
- * present history here: their names cannot be compared across a restore.
+ * The decisions of the archive check, which finds out what can be restored. They choose the file that is
+ * fetched from the archive next, and derive the restorable period from the results.
+ *
+ * A period is restorable only if `restore_command` has returned every file that its recovery needs. Segments
+ * are identified by their position on the current timeline history, because their names cannot be compared
+ * across a restore.
  */
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
@@ -13,37 +17,48 @@ import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Lineage } from "../../cluster/state.ts";
 
-/** A backup on the present history. */
+/** A backup with its position on the current timeline history. */
 export interface PlacedBackup {
   readonly name: string;
   readonly endedAtMs: number;
-  /** The beginning of the segment in which its recovery begins. */
+  /** The start of the segment in which the backup's recovery starts. */
   readonly start: Position;
-  /** Its data is consistent from here on. */
+  /** The LSN from which the backup's data is consistent. */
   readonly endLsn: number;
 }
 
-/** What the member that checks knows. */
+/** What the member that runs the archive check knows. */
 export interface CheckView {
   readonly checked: CheckedWal;
   readonly history: Lineage;
   readonly segmentBytes: number;
-  /** Oldest first. */
+  /** The backups on the current timeline history, oldest first. */
   readonly backups: readonly PlacedBackup[];
-  /** Where the archive's WAL ends, by the primary's word. Null: it has none of this history, as far as is known. */
+  /**
+   * The end of the archive's WAL, as the primary reports it. Null if the archive is not known to have WAL of
+   * this history.
+   */
   readonly end: Position | null;
 }
 
-/** What this process has fetched, by its monotonic clock. Null: nothing of that kind yet. */
+/**
+ * The last fetches of this process, with times by its monotonic clock. A field is null until there has been a
+ * fetch of its kind.
+ */
 export interface Looks {
-  /** The first file of what can be restored. */
+  /** The last fetch of the first file of the restorable period. */
   readonly first: { readonly lsn: number; readonly atMs: number } | null;
-  /** One of the others, each in its turn. */
+  /**
+   * The last fetch of one of the other files of the restorable period, which are fetched again in rotation.
+   */
   readonly other: { readonly file: NeededFile; readonly atMs: number } | null;
   readonly failedAtMs: number | null;
 }
 
-/** `lacking`: it was not returned yet. Otherwise it was, and may have vanished since. */
+/**
+ * The next file to fetch. With `lacking`, the archive has not returned the file yet. With `first` and `other`
+ * it has, but the file may have vanished since.
+ */
 export interface CheckStep {
   readonly file: NeededFile;
   readonly why: "lacking" | "first" | "other";
@@ -51,10 +66,17 @@ export interface CheckStep {
 
 const AGAIN_MS = 60_000;
 const RETRY_MS = 10_000;
-/** Linux begins to write a file to its disk after 30 to 35 seconds, unless it is told otherwise. */
+/**
+ * How long a newly archived segment may exist only in the page cache. By default, Linux starts to write a
+ * file to disk after 30 to 35 seconds.
+ */
 const YOUNG_MS = 60_000;
 
-/** The member that checks: a standby before the primary, then the one with the newest backup. Null: none can. */
+/**
+ * Chooses the member that runs the check. A standby is preferred to the primary, and then the member with the
+ * newest backup.
+ * @returns null if no member can run the check.
+ */
 export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | null {
   const able = statuses.flatMap(({ memberId, postgres: { kind }, archive }) => {
     const { newestBackupAtMs: atMs = null, isUnable = false } = archive?.check ?? {};
@@ -65,7 +87,10 @@ export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | nul
   return able[0]?.memberId ?? null;
 }
 
-/** None if it is of another history, or cannot be recovered to the present. */
+/**
+ * Returns a backup's position on a timeline history, as a list of one element. The list is empty if the
+ * backup belongs to another history, or cannot be recovered to the present.
+ */
 export function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
   const segment = parseWalSegment(backup.startWal, segmentBytes);
   if (segment === null || backup.lacksTablespace === true) return [];
@@ -76,7 +101,10 @@ export function place(backup: Backup, history: Lineage, segmentBytes: number): r
     : [];
 }
 
-/** What still holds of a record with this command and on this history. */
+/**
+ * Returns the part of a check's record that remains valid for the given `restore_command` and timeline
+ * history.
+ */
 export function carriedOver(
   checked: CheckedWal | null,
   commandMark: string,
@@ -89,7 +117,8 @@ export function carriedOver(
   if (checked.timeline === timeline) return checked;
   const at = ancestors.findIndex((each) => each.timeline === checked.timeline);
   if (at < 0) return empty;
-  // The segment of the fork has another name on the new timeline.
+  // The segment in which the new timeline branches off has a different name on that timeline, so it must be
+  // fetched again.
   const fork = Math.min(...ancestors.slice(at).map(({ endLsn }) => endLsn - (endLsn % segmentBytes)));
   const { ranges, histories, reached, missing } = checked;
   return {
@@ -102,17 +131,21 @@ export function carriedOver(
   };
 }
 
-/** Where the returned segments ended at a moment of this process. */
+/** The end of the returned segments at one moment, by the monotonic clock of this process. */
 export interface Ageing {
   readonly lsn: number;
   readonly sinceMs: number;
 }
 
 /**
- * An `archive_command` that does not sync loses its last files in a power cut, and the check has seen them whole. So a member that takes up
- * the work, as after a start or another one's loss, fetches the young ones once more. Segments age while one process watches them.
+ * Tracks which returned segments are old enough to be safely on disk. Segments age only while one process
+ * watches them.
  *
- * @param ageing null: this process takes up the work.
+ * An `archive_command` that does not sync loses its last files in a power failure, although the check has
+ * seen them complete. So a member that takes over the check, as after a start or the loss of another member,
+ * fetches the young segments once more.
+ *
+ * @param ageing null if this process is just taking over the check.
  */
 export function aged(
   checked: CheckedWal,
@@ -123,7 +156,8 @@ export function aged(
   const { youngFromLsn = top } = checked;
   if (ageing === null) {
     const ranges = without(checked.ranges, youngFromLsn, Number.POSITIVE_INFINITY);
-    // A history file is archived just before the first segment of its timeline, and costs next to nothing.
+    // The current timeline's history file is fetched again too. It is archived just before the first segment
+    // of its timeline, and costs next to nothing to fetch.
     const histories = checked.histories.filter((each) => each !== checked.timeline);
     return {
       checked: { ...checked, ranges, histories, youngFromLsn },
@@ -138,7 +172,10 @@ export function aged(
   };
 }
 
-/** The record with its marks moved on. `latest` is the archive's end, where its moment is known. */
+/**
+ * Returns the record with `reached` and `goal` advanced. `latest` is the end of the archive, or null if its
+ * time is unknown.
+ */
 export function withMarks(view: CheckView, latest: WalMark | null): CheckedWal {
   const { checked, backups } = view;
   const from = backups.at(-1)?.start.lsn ?? 0;
@@ -148,18 +185,20 @@ export function withMarks(view: CheckView, latest: WalMark | null): CheckedWal {
     if (mark === null || mark.atMs < (reached?.atMs ?? 0) || mark.lsn <= (reached?.lsn ?? 0)) continue;
     const lacks = firstGap(checked, Math.min(from, mark.lsn - view.segmentBytes)) < mark.lsn;
     if (!lacks) reached = mark;
-    // Nobody fetches what lies before the newest backup while that one lacks something.
+    // A goal that is not after the newest backup's start is replaced, because no earlier WAL is fetched while
+    // that backup still lacks a file.
     goal = lacks ? (goal !== null && goal.lsn > from ? goal : mark) : null;
   }
   return { ...checked, reached, goal };
 }
 
-/** Null: there is nothing to fetch now. */
+/** Decides which file to fetch from the archive next. @returns null if no fetch is due. */
 export function decideCheck(view: CheckView, looks: Looks, nowMs: number): CheckStep | null {
   const isDue = (atMs: number | null | undefined, everyMs: number) => atMs == null || nowMs - atMs >= everyMs;
   const oldest = oldestRestorable(view);
   const first = oldest?.start.lsn;
-  // Retention removes the oldest files, and an archive that is away has none.
+  // The first file is fetched again regularly. It is the first to disappear when old WAL is removed, and it
+  // also disappears when the archive is unavailable.
   if (first !== undefined && (looks.first?.lsn !== first || isDue(looks.first.atMs, AGAIN_MS)))
     return { file: { lsn: first }, why: "first" };
   const [file = null] = lackingFiles(view);
@@ -169,7 +208,7 @@ export function decideCheck(view: CheckView, looks: Looks, nowMs: number): Check
   return { file: following(view, oldest, looks.other?.file ?? { lsn: oldest.start.lsn }), why: "other" };
 }
 
-/** The record after a file was fetched. `problem` is null if it was the right one. */
+/** Returns the record after a file was fetched. `problem` is null if the archive returned the right file. */
 export function afterCheck(
   { checked, segmentBytes }: Pick<CheckView, "checked" | "segmentBytes">,
   file: NeededFile,
@@ -192,12 +231,16 @@ export function afterCheck(
   return { ...checked, missing, ranges };
 }
 
-/** The oldest backup from which every moment up to the mark that was reached can be restored. Null: there is none. */
+/**
+ * Returns the oldest backup from which every moment up to `reached` can be restored, or null if there is
+ * none.
+ */
 export function oldestRestorable(view: CheckView): PlacedBackup | null {
   const { checked, backups } = view;
   const { reached, missing } = checked;
   if (reached === null) return null;
-  // Marks have whole seconds, so a file after the backup's last may seem older than the backup. On a quiet server no other follows.
+  // The time of `reached` has whole seconds, so a file that follows the backup's last file may seem older
+  // than the backup. On an idle server no further file would follow to correct that.
   const isBeforeMark = ({ endedAtMs, endLsn }: PlacedBackup) =>
     endedAtMs <= reached.atMs ||
     (endedAtMs < reached.atMs + 1_000 && endLsn <= reached.lsn - view.segmentBytes);
@@ -205,18 +248,22 @@ export function oldestRestorable(view: CheckView): PlacedBackup | null {
     isBeforeMark(backup) &&
     backup.endLsn <= reached.lsn &&
     lackingOf(view, backup, reached) === null &&
-    // Also beyond the mark: recovery ends at the first commit after its target, which may be in that file.
+    // A missing file matters even beyond `reached`, because a recovery ends at the first commit after its
+    // target, and that commit may be in the missing file.
     (missing === null || !needs(backup, missing.file));
   return backups.find(isRestorable) ?? null;
 }
 
-/** The first file that each backup lacks, newest backup first. An older one needs all that a newer one does, so the first of these is fetched next. */
+/**
+ * Lists the first file that each backup lacks, newest backup first. An older backup needs every file that a
+ * newer one needs, so the first file of the list is fetched next.
+ */
 export function lackingFiles(view: CheckView): readonly NeededFile[] {
   const end = endOf(view);
   return end === null ? [] : view.backups.toReversed().flatMap((each) => lackingOf(view, each, end) ?? []);
 }
 
-/** How many files all backups need, and how many of them were returned. */
+/** Counts the files that the backups need, and how many of them the archive has returned. */
 export function progressOf(view: CheckView): {
   readonly neededCount: number;
   readonly returnedCount: number;
@@ -236,7 +283,10 @@ export function progressOf(view: CheckView): {
   };
 }
 
-/** The timeline under whose name PostgreSQL looks for a segment: the newest that began before its end. */
+/**
+ * Returns the timeline under whose name PostgreSQL searches for a segment. That is the newest timeline that
+ * started before the segment's end.
+ */
 export function timelineOfSegment({ timeline, ancestors }: Lineage, lsn: number, segmentBytes: number) {
   const parent = ancestors.findLastIndex(({ endLsn }) => endLsn < lsn + segmentBytes);
   return ancestors[parent + 1]?.timeline ?? timeline;
@@ -244,7 +294,10 @@ export function timelineOfSegment({ timeline, ancestors }: Lineage, lsn: number,
 
 type Ranges = CheckedWal["ranges"];
 
-/** A primary that has just started knows less of the archive than was checked. */
+/**
+ * Returns the end of the archive. The check's own progress is used if it is further, because a primary that
+ * has just started knows less of the archive than was already checked.
+ */
 function endOf({ end, checked: { reached } }: CheckView): Position | null {
   return (reached?.lsn ?? 0) > (end?.lsn ?? 0) ? reached : end;
 }
@@ -253,7 +306,10 @@ function needs({ start }: PlacedBackup, file: NeededFile): boolean {
   return "lsn" in file ? file.lsn >= start.lsn : file.history > start.timeline;
 }
 
-/** A backup has the history of its own timeline. */
+/**
+ * Lists the timelines whose history files a backup needs. The backup already contains the history file of its
+ * own timeline.
+ */
 function historiesOf({ history }: CheckView, backup: PlacedBackup, end: Position): readonly TimelineId[] {
   return [...history.ancestors, history]
     .map(({ timeline }) => timeline)
@@ -267,12 +323,15 @@ function lackingOf(view: CheckView, backup: PlacedBackup, end: Position): Needed
   return lsn < end.lsn ? { lsn } : null;
 }
 
-/** The first segment from `lsn` on that was not returned. */
+/** Returns the start of the first segment from `lsn` on that the archive has not returned. */
 function firstGap({ ranges }: CheckedWal, lsn: number): number {
   return ranges.find(({ from, to }) => from <= lsn && lsn < to)?.to ?? lsn;
 }
 
-/** Round and round: the segments that a backup needs, then the histories. */
+/**
+ * Returns the file after `file` in an endless rotation through the segments that a backup needs, and then its
+ * timeline history files.
+ */
 function following(view: CheckView, backup: PlacedBackup, file: NeededFile): NeededFile {
   const { start } = backup;
   const end = view.checked.reached ?? start;

@@ -1,4 +1,7 @@
-/** Chooses the backup and the host of a restore or a rehearsal. Hosts may each have storage of their own, so the backup also decides the member. */
+/**
+ * Chooses the backup and the host for a restore or a restore test. Each host may have its own storage, so the
+ * choice of the backup also determines the member.
+ */
 import { ok, type Result } from "../../base/result.ts";
 import {
   type Backup,
@@ -19,13 +22,13 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapsh
 import { stayingDataMembers } from "../cluster-view.ts";
 import { type Decided, refused } from "../refused.ts";
 
-/** A host's answer to the question for its backups. */
+/** A host's answer to the request for its list of backups. */
 export interface Listing {
   readonly member: Member;
   readonly answer: Result<BackupReport | null, string>;
 }
 
-/** A backup, and a member whose host can read it. */
+/** A backup, together with a member whose host can read it. */
 export interface Copy {
   readonly member: Member;
   readonly backup: Backup;
@@ -34,7 +37,10 @@ export interface Copy {
 
 export const LATEST = { kind: "latest", value: "" } as const;
 
-/** Oldest first. Among the copies of one backup, the order of the listings stays. */
+/**
+ * Lists the backups of all listings, oldest first. If several hosts list the same backup, they keep the order
+ * of the listings.
+ */
 export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
   return listings
     .flatMap(({ member, answer }) => {
@@ -46,7 +52,10 @@ export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
     .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
 }
 
-/** A storage that cannot be read is not an empty one: refused if a host has failed, and none has a list. */
+/**
+ * Refuses if some host has failed to list its backups and no host has returned a list. Storage that cannot be
+ * read must not be mistaken for empty storage.
+ */
 export function checkListed(listings: readonly Listing[]): Decided<null> {
   const errors = listings.flatMap(({ member, answer }) =>
     answer.ok ? [] : `${member.name}: ${answer.error}`,
@@ -60,7 +69,7 @@ export function checkListed(listings: readonly Listing[]): Decided<null> {
   );
 }
 
-/** The command that gets WAL from the archive. */
+/** Returns the `restore_command` that fetches WAL from the archive, or a refusal if the spec has none. */
 export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
   const command = restoreCommandOf(spec);
   if (command !== "") return ok(command);
@@ -71,7 +80,10 @@ export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
   );
 }
 
-/** Ask once the operation that reads the backup is in the log: no removal begins after that, but one may have begun since the choice. */
+/**
+ * Refuses if a backup is being removed. Call it after the operation that reads the backup is in the Raft log.
+ * No removal can start from then on, but one may have started since the backup was chosen.
+ */
 export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["source"]): Decided<null> {
   const words = value.split(/[^\w.-]+/);
   const name = expiry?.backups?.find((each) => words.includes(each));
@@ -85,7 +97,7 @@ export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["sour
 
 // ---- a restore --------------------------------------------------------------------------------------------------------
 
-/** The standbys that could be restored first, and then become primary. */
+/** Lists the standbys on which a backup could be restored, and which could then become the primary. */
 export function restorableStandbys(snapshot: ClusterSnapshot, { primaryId }: Reign): readonly Member[] {
   return stayingDataMembers(snapshot.state).filter(
     (member) =>
@@ -95,7 +107,10 @@ export function restorableStandbys(snapshot: ClusterSnapshot, { primaryId }: Rei
   );
 }
 
-/** The best first: one that keeps nothing of an earlier restore (`isFree`), and whose release compares the result with the request. */
+/**
+ * Sorts standbys for a restore, best first. A standby is preferred if it holds nothing of an earlier restore
+ * (`isFree`), and then if its release compares the result with the request.
+ */
 export function rankForRestore(
   snapshot: ClusterSnapshot,
   standbys: readonly { readonly member: Member; readonly isFree: boolean }[],
@@ -107,7 +122,11 @@ export function rankForRestore(
     .map(({ member }) => member);
 }
 
-/** Of the backups that lead to the aim, the newest among those that are trusted most. Null: none does. */
+/**
+ * Chooses the backup for a restore. Of the backups that can be recovered to the target, it is the newest
+ * among the most trusted.
+ * @returns null if no backup can be recovered to the target.
+ */
 export function chooseForRestore(
   state: ClusterState,
   copies: readonly Copy[],
@@ -127,7 +146,10 @@ export function chooseForRestore(
 
 // ---- a rehearsal ------------------------------------------------------------------------------------------------------
 
-/** The best first. A member only lends its host: nothing of its data is read. The primary is spared unless it is alone. */
+/**
+ * Lists the members that can run a restore test, best first. A member only provides its host, and none of its
+ * data is read. The primary is used only if it is the only member with data.
+ */
 export function rehearsalHosts(snapshot: ClusterSnapshot): readonly Member[] {
   const all = stayingDataMembers(snapshot.state);
   if (all.length === 1) return all;
@@ -138,7 +160,10 @@ export function rehearsalHosts(snapshot: ClusterSnapshot): readonly Member[] {
     .sort((one, other) => isDelayed(one) - isDelayed(other));
 }
 
-/** The backup with the name `wanted`, or else the newest that leads to the present. */
+/**
+ * Chooses the backup for a restore test: the one named `wanted`, or else the newest one that can be recovered
+ * to the present.
+ */
 export function chooseForRehearsal(
   state: ClusterState,
   listings: readonly Listing[],

@@ -1,4 +1,4 @@
-/** Chooses the member that makes a backup. */
+/** Chooses the member that takes a backup. */
 import { ok } from "../../base/result.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
@@ -7,17 +7,21 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapsh
 import { type Decided, noPrimary, refused } from "../refused.ts";
 
 export interface SourceRequest {
-  /** This one, and no other. */
+  /** If set, this member takes the backup, and no other is considered. */
   readonly member?: Member | undefined;
-  /** The name of a member that comes last. */
+  /** The name of a member that is chosen only if no other is suitable. */
   readonly avoid?: string | undefined;
-  /** A standby's backup may begin at a checkpoint of some minutes ago. */
+  /**
+   * Prefers the primary to the standbys. A standby's backup may start at a checkpoint that is some minutes
+   * old.
+   */
   readonly prefersPrimary?: boolean;
 }
 
 /**
- * A standby that keeps up, so that the primary has nothing to do with it. The copy of any other is as old as its replay, so it is taken only
- * while no primary runs. pgBackRest needs the primary.
+ * Chooses the member that takes a backup. A standby that keeps up with the primary is preferred, so that the
+ * backup puts no load on the primary. The backup of any other standby is as old as its replay, so such a
+ * standby is chosen only while no primary runs. pgBackRest needs the primary.
  */
 export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest): Decided<Member> {
   const { spec, members, reign, following } = snapshot.state;
@@ -50,7 +54,8 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
   if (source !== undefined)
     return (statusOf(snapshot, source.id)?.backupTool === "pgbackrest" ? withoutPrimary : null) ?? ok(source);
   const without = heard.filter(({ backupTool }) => backupTool === "none").map(({ member }) => member.name);
-  // Releases answer a cluster without backup-dir with this code.
+  // The code must stay `backup-refused`, because released versions return it for a cluster without
+  // `backup-dir`.
   if (without.length > 0)
     return refused(
       "backup-refused",

@@ -1,22 +1,29 @@
 /**
- * What a new primary does with WAL of its predecessors that may not be in the archive (`supervisor/backup/inherited-wal.ts`). PostgreSQL's own
- * archiver takes what it is offered, in order, and goes no further while the archive refuses a file.
+ * Decides what a new primary does with WAL of its predecessors that may not be in the archive
+ * (`supervisor/backup/inherited-wal.ts`). A file is offered to PostgreSQL's own archiver by giving it a
+ * `.ready` status file. The archiver works in order, and makes no progress while the archive refuses a file.
  *
- * The archive may have a file all the same: the old primary can have died before anybody heard of it. Many commands refuse a file that is
- * there, for ever. With a `restore_command` the archive is asked, and its file compared. Without one, a refused file is put aside. If others
- * are archived before and after it, twice, the archive works, and has that file.
+ * The archive may already have such a file, because the old primary may have died before it could report
+ * archiving it. Many archive commands refuse an existing file for ever.
+ *
+ * With a `restore_command`, the file is fetched from the archive and compared. Without one, a refused file is
+ * put aside. If other files are archived before and after the refusal, and this happens twice, then the
+ * archive works and must have that file.
  */
 import type { ArchiveAnswer, ArchiverReport, InheritedFile } from "../../cluster/backup/archive.ts";
 
-/** What is remembered of a file while it is not settled. */
+/** What is remembered about an inherited file until it is known to be archived. */
 export interface ArchiveTrial {
-  /** The archiver's failures when the file was offered: only a later one is about this offer. */
+  /**
+   * The archiver's failure count at the time when the file was offered. Only a later failure can concern this
+   * offer.
+   */
   readonly offeredAtFailure?: number;
-  /** How often it was refused between two files that were taken. */
+  /** How often the file was refused between two other files that were archived. */
   readonly refusals: number;
-  /** Since when it is aside, and how many files the archive had taken by then. */
+  /** The time at which the file was put aside, and the number of files that had been archived by then. */
   readonly aside?: { readonly sinceMs: number; readonly takenCount: number };
-  /** What the archive answered last, and when. */
+  /** The result and the time of the last comparison with the archive's file. */
   readonly asked?: { readonly answer: ArchiveAnswer; readonly atMs: number };
 }
 
@@ -26,9 +33,9 @@ export interface ArchiveView {
   readonly files: readonly InheritedFile[];
   readonly archiver: ArchiverReport;
   readonly trials: ArchiveTrials;
-  /** The archive has this WAL file and all before it. Null: none is known to be there. */
+  /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
   readonly lastWal: string | null;
-  /** There is a `restore_command`. */
+  /** True if there is a `restore_command` with which files can be fetched from the archive. */
   readonly canAsk: boolean;
   readonly nowMs: number;
 }
@@ -37,28 +44,41 @@ export interface ArchiveStep {
   readonly wal: string;
   readonly what: "ask" | "offer" | "put-aside" | "count-as-archived";
   readonly why: string;
-  /** No recovery of this history gets past the file. */
+  /**
+   * Set if the archive will lack this history's file, so that no recovery of this history can get past it.
+   */
   readonly leavesGap?: true;
 }
 
-/** An archive that was not reached, or has another file of that name, is asked again after this time. */
+/**
+ * The interval at which a file is fetched again, if the archive was unreachable or has a different file of
+ * that name.
+ */
 const AGAIN_MS = 10_000;
-/** An idle primary archives nothing that could show whether the archive works. */
+/**
+ * How long a file stays aside at most. The limit is needed because an idle primary archives nothing that
+ * could show whether the archive works.
+ */
 const ASIDE_MS_MAX = 60_000;
 const REFUSALS_ENOUGH = 2;
 
-/** The next steps, in the order of the files. Empty: PostgreSQL's archiver is at work, or something must become known first. */
+/**
+ * Returns the next steps, in the order of the files. The list is empty while PostgreSQL's archiver is
+ * working, or while more information is needed.
+ */
 export function decideArchive(view: ArchiveView): readonly ArchiveStep[] {
   return view.files.flatMap((file) => stepFor(file, view) ?? []);
 }
 
 function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView): ArchiveStep | null {
   const { archiver, canAsk, nowMs, lastWal } = view;
-  // A member that was primary before still has marks of files that its successor archived.
+  // A member that was the primary before still has archive status files for WAL that its successor has
+  // archived.
   if (isDoubted !== true && isUpTo(wal, lastWal))
     return { wal, what: "count-as-archived", why: "the archive has all WAL up to it" };
   const trial = view.trials.get(wal) ?? { refusals: 0 };
-  // Two sites may have used the number. The given-up history keeps its file, and stays restorable.
+  // Two sites may have used the same timeline number. The abandoned history keeps its file in the archive,
+  // and so stays restorable.
   if (isDoubted === true && trial.asked?.answer === "other")
     return {
       wal,
@@ -86,7 +106,10 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
     : null;
 }
 
-/** PostgreSQL archives in the order of names, and the history of a timeline before its segments. */
+/**
+ * Checks whether a file is archived if `lastWal` is. PostgreSQL archives in the order of names, and archives
+ * a timeline's history file before its segments.
+ */
 function isUpTo(wal: string, lastWal: string | null): boolean {
   if (lastWal === null || wal.endsWith(".partial")) return false;
   return wal.endsWith(".history") ? wal.slice(0, 8) <= lastWal.slice(0, 8) : wal <= lastWal;
@@ -114,7 +137,7 @@ function askFirst(
   return isRecent ? null : { wal, what: "ask", why };
 }
 
-/** What is remembered after a step. */
+/** Returns what is remembered about a file after a step. */
 export function afterStep(
   { what, wal }: ArchiveStep,
   { trials, archiver, nowMs }: ArchiveView,
@@ -128,7 +151,8 @@ export function afterStep(
     case "offer":
       return {
         ...others,
-        // While the archive takes nothing, a refusal says nothing of the file.
+        // The count restarts if no other file was archived meanwhile, because then the refusal says nothing
+        // about this file.
         refusals: hasTakenOthers(trial, archiver) ? trial.refusals : 0,
         offeredAtFailure: archiver.failedCount,
       };

@@ -1,6 +1,6 @@
 /**
- * Whether the leader begins a backup or a rehearsal now (`roadmap/0022-backups.md`). Times are those of its wall clock, because people set
- * schedules by such a clock.
+ * Decides whether the leader starts a backup or a restore test (`roadmap/0022-backups.md`). All times are by
+ * the leader's wall clock, because people set schedules by wall clock time.
  */
 
 import { lastDue } from "../../base/schedule.ts";
@@ -23,16 +23,19 @@ import { stayingDataMembers } from "../cluster-view.ts";
 
 export interface JobView {
   readonly state: ClusterState;
-  /** Of the members that are heard. */
+  /** The statuses of the members that the leader is in contact with. */
   readonly statuses: readonly MemberStatus[];
-  /** A file that the newest backup needs, and that the archive has lacked for a while (`gapOf`). Null: there is none. */
+  /**
+   * A file that the newest backup needs, and that the archive has lacked for a while (`gapOf`). Null if there
+   * is none.
+   */
   readonly lastingGap: string | null;
   readonly nowWallMs: number;
 }
 
 export type JobDecision =
   | { readonly kind: "begin"; readonly run: DueRun }
-  /** `not-due` has the time at which that ends, unless something happens before. */
+  /** `untilMs` is the time at which the next run is due, unless some event makes a run due earlier. */
   | { readonly kind: "hold"; readonly reason: "not-due"; readonly untilMs: number }
   | { readonly kind: "hold"; readonly reason: Hindrance };
 
@@ -45,7 +48,10 @@ type Hindrance =
   | "archive-first"
   | "set-up-first";
 
-/** A time in the state that is further ahead comes from a wrong clock, and must not keep backups off until then. */
+/**
+ * A time in the cluster state that is further in the future than this comes from a wrong clock. Such a time
+ * is ignored, so that it does not postpone backups until then.
+ */
 const AHEAD_MS_MAX = 3_600_000;
 
 type Due = Omit<DueRun, "number">;
@@ -62,7 +68,8 @@ export function decideJob(view: JobView, job: Job): JobDecision {
   }
   const reason = whyNotNow(view, job);
   if (reason !== null) return { kind: "hold", reason };
-  // A time of the schedule waits for nothing of the kind: its failure tells somebody.
+  // A run at a scheduled time waits neither for the archive nor for the cluster's set-up. If the run fails,
+  // its failure alerts somebody.
   const isOnTime = schedules.some((each) => lastDue(each, servedMs(record, nowWallMs), nowWallMs) !== null);
   if (!isOnTime && isArchiveComing(view)) return { kind: "hold", reason: "archive-first" };
   if (!isOnTime && due.cause === "first" && isBeingSetUp(view, job))
@@ -70,16 +77,20 @@ export function decideJob(view: JobView, job: Job): JobDecision {
   return { kind: "begin", run: { ...due, number: (record.turn?.number ?? 0) + 1 } };
 }
 
-/** Whether it runs without a schedule. A backup needs a host with a place for it, and a release that does not tell may have one. */
+/**
+ * Checks whether a job must run even without a schedule. That needs a host with a backup tool. A member whose
+ * release does not report its tool is assumed to have one.
+ */
 export function isOwed({ state, statuses }: Pick<JobView, "state" | "statuses">, job: Job): boolean {
   const record = state.jobs?.[job];
   if (record?.isOwed !== true) return false;
-  // Where guacamole cannot make one, as with a repository on another host, somebody else's backup will do.
+  // If guacamole cannot take the backup, as with a repository on another host, then a backup that somebody
+  // else has taken is enough.
   if (job === "backup" && record.turn?.failure !== undefined && leadsToPresent(state, statuses)) return false;
   return statuses.some(({ postgres, backupTool }) => postgres.kind !== "witness" && backupTool !== "none");
 }
 
-/** The archive has returned all WAL from some backup into the primary's timeline. */
+/** Checks whether the archive has returned all WAL from some backup up to the primary's timeline. */
 function leadsToPresent(state: ClusterState, statuses: readonly MemberStatus[]): boolean {
   return statuses.some(({ archive }) => {
     const { verdict, checked } = archive?.check ?? {};
@@ -91,20 +102,27 @@ function leadsToPresent(state: ClusterState, statuses: readonly MemberStatus[]):
   });
 }
 
-/** Up to when the times of the schedule need no run. */
+/** Returns the time up to which the scheduled times need no further run. */
 function servedMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
   const since = sinceMs ?? nowWallMs;
   return Math.max(...[since, turn?.servesMs ?? since].filter((ms) => !isAhead(ms, nowWallMs)), 0);
 }
 
-/** The restart or the stanza that the spec's archive needs is still to come. A backup before it would fail, or lead nowhere. */
+/**
+ * Checks whether the spec's archive still waits for a restart of PostgreSQL or for its stanza. An earlier
+ * backup would fail, or could not be recovered.
+ */
 function isArchiveComing({ state, statuses }: JobView): boolean {
   const { archive, stanza } = statuses.find(({ memberId }) => memberId === state.reign?.primaryId) ?? {};
   if (stanza !== undefined && stanza.state !== "ready") return true;
   return archive === undefined && archiveSettingOf(state.spec) !== null;
 }
 
-/** A new cluster may still restart for its parameters, and copy the standbys on which it rehearses. A promoted one needs a new backup first. */
+/**
+ * Checks whether the cluster is still being set up. A new cluster may still restart for its parameters, and
+ * may still be cloning the standbys on which restore tests run. A promoted site needs a new backup before a
+ * restore test.
+ */
 function isBeingSetUp({ state, statuses }: JobView, job: Job): boolean {
   if (state.restart != null || (job === "rehearsal" && isOwed({ state, statuses }, "backup"))) return true;
   const hasStandby = statuses.some(({ postgres }) => postgres.kind === "standby");
@@ -116,7 +134,7 @@ function dueOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): Due 
   const record = state.jobs?.[job] ?? {};
   const { turn } = record;
   const afterMs = servedMs(record, nowWallMs);
-  // Times that were missed are made up by one run, of the largest type among them.
+  // All missed times are made up for by one run, which has the largest backup type among them.
   const missed = schedules.find((each) => lastDue(each, afterMs, nowWallMs) !== null);
   const servesMs = Math.max(afterMs, nowWallMs);
   const unfinished = turn?.failure === undefined ? null : turn;
@@ -124,7 +142,7 @@ function dueOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): Due 
   const first = { ...marksOf(turn), servesMs, attempt: 1 };
   if (job === "rehearsal" && record.isOwed === true && turn === undefined)
     return { ...first, cause: "first" };
-  // What has failed in the site's last time as the writer does not put off the backup of this one.
+  // A backup that failed after the site's previous promotion does not delay the backup after this promotion.
   const isNew = cause?.cause !== unfinished?.cause || cause?.cause === "promotion";
   if (cause !== null && isNew) return { ...first, type: "full", ...cause };
   if (missed !== undefined) {
@@ -162,7 +180,10 @@ function again({ number, operationId, failure, attempt, ...same }: Turn, servesM
   return { ...same, servesMs, attempt: attempt + 1 };
 }
 
-/** Each is acted on once: a backup that does not help, or that an operator has cancelled, is not made again and again. */
+/**
+ * Returns a reason other than the schedule for which a backup is due. Each reason is acted on once, so that a
+ * backup that does not help, or that an operator has cancelled, is not repeated endlessly.
+ */
 function causeBesideSchedule(
   view: JobView,
   record: JobRecord,
@@ -193,12 +214,19 @@ function hasBackup({ state, statuses }: JobView): boolean {
   );
 }
 
-/** A member lists the backups only now and then. */
+/**
+ * Checks whether a member's list of backups includes the last successful backup. A member lists the backups
+ * only at intervals.
+ */
 function isUpToDate({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord): boolean {
   return newestBackupAtMs === null || newestBackupAtMs >= (succeeded?.startedAtMs ?? 0);
 }
 
-/** The file at which recovery of the newest backup would end, if a new backup would help. Null: none is known. */
+/**
+ * Returns the missing file at which a recovery of the newest backup would end, provided that a new backup
+ * would help.
+ * @returns null if no such file is known.
+ */
 export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">): string | null {
   const record = state.jobs?.backup ?? {};
   const checks = statuses.flatMap(({ archive }) => archive?.check ?? []);
@@ -214,14 +242,17 @@ function whyNotNow(view: JobView, job: Job): Hindrance | null {
   if (runs(job).length > 0) return "running";
   const isAdopting = runs("restore-adopt").some(({ phase }) => phase !== ONLY_COPY);
   if (isAdopting || (job === "rehearsal" && runs("restore").length > 0)) return "restoring";
-  // It stops every server, and pgBackRest takes the other major only at its end.
+  // A major upgrade stops every server, and pgBackRest accepts the other major version only at the end of the
+  // upgrade.
   if (state.upgrade?.goal === "upgrade" || state.upgrade?.goal === "rollback") return "upgrading";
-  // A change of the primary would break the run, and after a restore the standbys still have the old data.
+  // The job waits for a settled primary. A change of the primary would break the run, and after a restore the
+  // standbys still have the old data.
   const primary = statuses.find(({ memberId }) => memberId === reign?.primaryId);
   const isSettled = reign?.fence === null && reign.lineage !== null && state.switchover === null;
   if (!isSettled || primary?.postgres.kind !== "primary") return "no-primary";
   if (job === "backup") return null;
-  // A backup of the same time is the one to rehearse. A later one is not waited for, or busy schedules would leave no turn.
+  // A restore test waits for a backup that is scheduled for the same time, because that is the backup to
+  // test. It does not wait for a later backup, or a busy backup schedule would never let it run.
   const record = state.jobs?.rehearsal ?? {};
   const dueMs = nextOf(
     schedulesOf(state.spec.backups, job),

@@ -1,39 +1,43 @@
-/** Which members are asked to archive a file again that the check of the archive misses (`check-archive.ts`), and when. */
+/**
+ * Decides which members are asked to archive a file again, and when, if the archive check
+ * (`check-archive.ts`) finds the file missing. Such a request is called an offer.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { OfferResult } from "../../cluster/backup/archive.ts";
 import type { NeededFile } from "../../cluster/backup/checked-wal.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { CheckView } from "./check-archive.ts";
 
-/** A file that the archive does not return, and what is wrong with the answer. */
+/** A file that the archive does not return, and what is wrong with the result of `restore_command`. */
 export interface MissedFile {
   readonly wal: string;
   readonly why: string;
 }
 
-/** The last round of offers, and its most telling result. */
+/** The last round of offers, with its most informative result. */
 export interface OfferRound extends MissedFile {
   readonly result: OfferResult;
   readonly memberId: MemberId | null;
-  /** When it ended. */
+  /** The time at which the round finished. */
   readonly atMs: number;
 }
 
 const AGAIN_MS = 60_000;
 
-/** Null: no round begins now. */
+/** Returns the reason to start a new round of offers, or null if no round is due. */
 export function whyOffer({ wal, why }: MissedFile, last: OfferRound | null, nowMs: number): string | null {
   if (last === null) return "the archive does not return it";
   if (nowMs - last.atMs >= AGAIN_MS) return "the last attempt to archive it was a minute ago";
-  // An archive that is away lacks one file after the other.
+  // An unavailable archive seems to lack one file after another, so a different missing file starts no new
+  // round.
   if (last.result === "away") return null;
   if (last.wal !== wal) return "the archive does not return it";
   return last.why !== why && last.result !== "same" ? "restore_command now fails in a different way" : null;
 }
 
 /**
- * The members that may have all of the file, the primary first. A standby that streams is on the present history, and its files before the
- * one that it receives are complete.
+ * Lists the members that may have the complete file, with the primary first. A streaming standby is on the
+ * current timeline history, and its files before the one that it is receiving are complete.
  */
 export function holdersOf(
   file: NeededFile,
@@ -54,19 +58,22 @@ export function holdersOf(
     .map(({ memberId }) => memberId);
 }
 
-/** Other segments that the archive should have: its newest, and the last that it has returned. If one comes back, the archive is there. */
+/**
+ * Returns the start LSNs of other segments that the archive should have: its newest segment, and the last one
+ * that it has returned. If the archive returns one of them, it is available.
+ */
 export function probesFor(file: NeededFile, { checked, end, segmentBytes }: CheckView): readonly number[] {
   const ends = [end?.lsn ?? [], checked.ranges.at(-1)?.to ?? []].flat();
   const own = "lsn" in file ? file.lsn : null;
-  // The one before serves where the newest is the missing one.
+  // If such a segment is itself the missing file, the segment before it is used.
   const starts = ends.map((lsn) => lsn - segmentBytes * (lsn - segmentBytes === own ? 2 : 1));
   return [...new Set(starts)].filter((lsn) => lsn >= 0);
 }
 
-/** From the result that says least to the one that says most. */
+/** The results of an offer, from the least to the most informative. */
 const TELLING: readonly OfferResult[] = ["not-here", "away", "refused", "cut-short", "other", "same"];
 
-/** Whether the first result says more of a round than the second. */
+/** Checks whether the first result is more informative than the second. */
 export function saysMore(one: OfferResult, other: OfferResult): boolean {
   return TELLING.indexOf(one) > TELLING.indexOf(other);
 }

@@ -1,4 +1,11 @@
-/** Which backups stay, each with its reason, and from where on the archive is kept. It holds for the whole cluster, and for both tools. */
+/**
+ * Decides which backups are retained, each with its reason, and from which position on the archive is
+ * retained. The decision covers the entire cluster, and both backup tools.
+ *
+ * It starts with the backups that the retention policy needs, and each doubt retains more. A backup replaces
+ * older ones only if it is verified, no restore test has failed with it, and the archive has returned the WAL
+ * that it needs (`roadmap/0022-backups.md`).
+ */
 import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
@@ -26,63 +33,82 @@ import { withoutUnseenJump } from "./steady-clock.ts";
 
 interface NeedView {
   readonly retention: Retention;
-  /** Oldest first. */
+  /** The cluster's backups, oldest first. */
   readonly backups: readonly Backup[];
   readonly history: Lineage;
   readonly replaced: readonly ReplacedHistory[];
-  /** Whether a backup of the present history may take the place of older ones. */
+  /** Checks whether a backup of the current timeline history may replace older backups. */
   readonly isSound: (backup: Backup) => boolean;
   readonly nowMs: number;
 }
 
 interface Needs {
-  /** By name. */
+  /** The reason why each needed backup is retained, by the backup's name. */
   readonly reasons: ReadonlyMap<string, KeepReason>;
-  /** These backups alone fulfil the retention. Otherwise older ones may be needed that nobody sees now, and so may all WAL. */
+  /**
+   * True if the needed backups fulfil the retention by themselves. Otherwise older backups that no host
+   * currently lists may be needed, and so may all WAL.
+   */
   readonly isFulfilled: boolean;
 }
 
 export interface RetentionView {
   readonly state: ClusterState;
   readonly retention: Retention;
-  /** As `retentionShortenedAtMs` of the state. Absent also for a retention that is only tried. */
+  /**
+   * The state's `retentionShortenedAtMs`. It is also absent if the retention is only being evaluated, and is
+   * not the spec's.
+   */
   readonly shortenedAtMs?: number | undefined;
-  /** Every member with data. */
+  /** One entry for every member with data. */
   readonly hosts: readonly HostView[];
-  /** The newest record of the archive's check. Null: there is none. */
+  /** The newest record of the archive check. Null if there is none. */
   readonly checked: CheckedWal | null;
-  /** By the deciding member's wall clock. */
+  /** The current time by the wall clock of the member that decides. */
   readonly nowMs: number;
 }
 
 export interface HostView {
   readonly name: string;
-  /** The error says why its backups and its work are not known. */
+  /** The host's backups and running work, or the reason why they are unknown. */
   readonly storage: Result<HostStorage, string>;
-  /** Null: it was not heard. */
+  /** The status of the member's PostgreSQL. Null if there is no contact with the member. */
   readonly postgres: PostgresStatus | null;
 }
 
+/** A problem that retains backups or WAL which the retention policy would let expire. */
 export interface Hold extends Hindrance {
-  /** The oldest backup or WAL file that it keeps. While this stays the same, nothing moves. */
+  /**
+   * The oldest backup or WAL file that this hold retains. While this value stays the same, the removal makes
+   * no progress.
+   */
   readonly kept: string;
 }
 
 export interface RetentionDecision {
-  /** Oldest first. */
+  /** All backups with the decision on each, oldest first. */
   readonly backups: readonly JudgedBackup[];
-  /** It holds once the backups that go are gone. Null: all WAL stays. */
+  /**
+   * The boundary below which WAL may be removed, once the expired backups have been removed. Null if all WAL
+   * is retained.
+   */
   readonly cut: WalCut | null;
-  /** Nothing may be removed now. Null: it may. */
+  /** The reason why nothing may be removed at present. Null if removal is allowed. */
   readonly obstacle: Hindrance | null;
   readonly holds: readonly Hold[];
-  /** When the next backup leaves the window. Null: none will. */
+  /** The time at which the next backup leaves the recovery window. Null if none will. */
   readonly dueAtMs: number | null;
 }
 
-/** The names of one removal are an entry of the log. It ends with the set that reaches this number. */
+/**
+ * The limit for the backups of one removal, whose names form one entry of the Raft log. The backup set that
+ * reaches this number is still included.
+ */
 const NAMES_MAX = 200;
-/** A retention may be shorter by mistake, and a removal cannot be undone. */
+/**
+ * How long the existing backups are retained after the retention was set or shortened. The change may be a
+ * mistake, and a removal cannot be undone.
+ */
 const GRACE_MS = 24 * 3_600_000;
 
 const WHY: Readonly<Record<KeepReason, string>> = {
@@ -99,12 +125,15 @@ const WHY: Readonly<Record<KeepReason, string>> = {
   held: "its removal is postponed",
 };
 
-/** @param doubt an obstacle that only the storage shows. */
+/**
+ * Decides which backups and which WAL are retained.
+ * @param doubt a further obstacle, which the caller has found by checking the storage.
+ */
 export function decideRetention(view: RetentionView, doubt: Hindrance | null = null): RetentionDecision {
   const { state, retention, hosts, nowMs } = view;
   const answers = hosts.flatMap(({ storage }) => (storage.ok ? [storage.value] : []));
   const listed = answers.flatMap(({ store }) => store?.backups ?? []);
-  // Hosts that share their storage list the same ones.
+  // Duplicates are dropped, because hosts that share their storage list the same backups.
   const all = [...new Map(listed.map((each) => [each.name, each])).values()].sort(
     (one, other) => one.endedAtMs - other.endedAtMs,
   );
@@ -140,7 +169,10 @@ export function decideRetention(view: RetentionView, doubt: Hindrance | null = n
   };
 }
 
-/** The reasons so far. The first one for a backup stands. */
+/**
+ * Collects the reasons to retain backups. The first reason that is given for a backup is the one that is
+ * reported.
+ */
 class Keeping {
   readonly stays = new Map<string, NonNullable<JudgedBackup["stays"]>>();
   readonly holds: Hold[] = [];
@@ -158,7 +190,7 @@ class Keeping {
     for (const name of names) if (!this.stays.has(name)) this.stays.set(name, { reason, why });
   }
 
-  /** For backups that the retention would let go. */
+  /** Retains backups that the retention policy would let expire, and records the problem as a hold. */
   hold(reason: KeepReason, backups: readonly Backup[], hindrance: Hindrance): void {
     const names = backups.map(({ name }) => name).filter((name) => !this.stays.has(name));
     if (names[0] !== undefined) this.holds.push({ ...hindrance, kept: names[0] });
@@ -167,14 +199,17 @@ class Keeping {
 }
 
 interface Known {
-  /** Oldest first. */
+  /** The backups of this cluster, oldest first. */
   readonly ours: readonly Backup[];
   readonly answers: readonly HostStorage[];
   readonly history: Lineage;
   readonly segmentBytes: number;
 }
 
-/** From what the retention wants to what is safe: each doubt keeps more. */
+/**
+ * Retains the backups that the retention policy needs, and then more backups for each doubt.
+ * @returns the boundary below which WAL may be removed, or null if all WAL is retained.
+ */
 function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut | null {
   const { state, retention, nowMs } = view;
   const { ours, answers, history, segmentBytes } = known;
@@ -197,7 +232,8 @@ function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut
     ours.filter(({ name }) => steady.reasons.has(name)),
     CLOCK,
   );
-  // `backup expire` does not fail for this reason, which may last until next week's rehearsal.
+  // The reason is `newest`, because `backup expire` does not fail for that reason. This hold may last until
+  // next week's restore test.
   keeping.hold("newest", lastPassedSet(state, ours), LAST_PASSED);
   const { shortenedAtMs = Number.NEGATIVE_INFINITY } = view;
   if (nowMs < shortenedAtMs + GRACE_MS) {
@@ -217,7 +253,8 @@ function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut
         ? setsOf(store.backups.filter((each) => each.systemIdentifier === state.systemIdentifier))
         : [];
     const names = (from: number) => sets.slice(from).flatMap((set) => set.map(({ name }) => name));
-    // It refuses to remove the last full backup of a repository, and cuts WAL only where a full backup begins.
+    // pgBackRest refuses to remove the last full backup of a repository, and removes WAL only up to the start
+    // of a full backup.
     keeping.keep("newest", names(-1));
     if (!isBehind) continue;
     const from = sets.findLastIndex(
@@ -242,14 +279,20 @@ function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut
   return lsn === 0 ? null : { before: nameAt(lsn), timeline: history.timeline, evidence };
 }
 
-/** The last backup that has passed a rehearsal, with its set. Empty: no further rehearsal is scheduled that could take its place. */
+/**
+ * Returns the backup set of the last backup that has passed a restore test. The result is empty if restore
+ * tests have no schedule, because then no other backup would ever replace this one.
+ */
 function lastPassedSet({ spec, jobs }: ClusterState, ours: readonly Backup[]): readonly Backup[] {
   if (spec.backups?.rehearsal?.schedule === undefined) return [];
   const hasPassed = ({ endedAtMs }: Backup) => endedAtMs === jobs?.rehearsal?.passedAtMs;
   return setsOf(ours).find((set) => set.some(hasPassed)) ?? [];
 }
 
-/** The time without the jumps ahead that any host has seen, or that all may have missed. */
+/**
+ * Returns the current time, without the forward clock jumps that any host has seen, or that all hosts may
+ * have missed.
+ */
 function steadyTime({ retention: { windowMs = 0 }, nowMs }: RetentionView, { ours, answers }: Known): number {
   const watchedMs = Math.max(...answers.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
   const endsMs = ours.map(({ endedAtMs }) => endedAtMs);
@@ -280,7 +323,7 @@ const CLOCK: Hindrance = {
     "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host. After a clock jump, or a long outage of all hosts, removal resumes once one recovery window has passed.",
 };
 
-/** Why backups cannot take the place of older ones, by name. */
+/** Returns the reasons why backups cannot replace older ones, by the backup's name. */
 function flawsOf({ state, retention, checked }: RetentionView, known: Known): ReadonlyMap<string, Hindrance> {
   const { ours, history, segmentBytes } = known;
   const along = { history, segmentBytes, end: null };
@@ -291,10 +334,11 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   for (const { backup, flaw } of standingsOf(state, ours)) {
     const { name, prior, command } = backup;
     if (!backup.isVerified || unverified.has(prior)) unverified.add(name);
-    // An older backup lacks a later tablespace, too.
+    // `lacksTablespace` is ignored, because an older backup lacks a later tablespace too.
     const { lacksTablespace: _, ...whole } = backup;
     const backups = place(whole, history, segmentBytes);
-    // A backup of pg_basebackup has the WAL that makes it consistent.
+    // Otherwise the backup needs no archive, because a backup of `pg_basebackup` contains the WAL that makes
+    // it consistent.
     const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
     if (flaw !== null)
       flaws.set(name, {
@@ -318,10 +362,15 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   return flaws;
 }
 
-/** A delayed standby reads all WAL from the archive, and any other one, also a stopped one, what the primary has removed. Position 0: it is not known. */
+/**
+ * Finds the standby that needs the oldest WAL from the archive. A delayed standby reads all its WAL from the
+ * archive. Any other standby, even a stopped one, reads from there what the primary has already removed. The
+ * LSN is 0 if the standby's position is unknown.
+ */
 function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) {
   const needs = hosts.flatMap(({ name, storage, postgres }) => {
-    // Its data is being replaced, and nothing is removed meanwhile.
+    // A standby that is being cloned needs no old WAL, because its data is being replaced, and nothing is
+    // removed meanwhile.
     if (storage.ok && storage.value.work === "clone") return [];
     const isDelayed = delayOf(state.spec, name) !== null;
     const redoLsn = storage.ok ? storage.value.data?.redoLsn : undefined;
@@ -354,7 +403,8 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
   const places = hosts.flatMap(({ name, storage }) =>
     storage.ok && storage.value.store?.place !== undefined ? [{ name, ...storage.value.store.place }] : [],
   );
-  // A host that has never had its share mounted cannot know that it lacks it.
+  // The hosts' mount points are compared, because a host on which the shared storage was never mounted cannot
+  // know that it is missing.
   for (const { name, directory, mountPoint } of places) {
     const other = places.find(
       (each) => each.directory === directory && each.mountPoint.length > mountPoint.length,
@@ -383,7 +433,7 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
   return state.reign?.lineage == null || state.reign.fence !== null ? NO_PRIMARY : null;
 }
 
-// Which of a cluster's backups a retention needs, and why.
+// Determines which of a cluster's backups a retention policy needs, and why.
 
 function neededBackups(view: NeedView): Needs {
   const { retention, backups, history, replaced, isSound, nowMs } = view;
@@ -396,7 +446,8 @@ function neededBackups(view: NeedView): Needs {
   if (retention.windowMs !== undefined) {
     const startMs = nowMs - retention.windowMs;
     const coverAt = present.findLastIndex((each) => each.endedAtMs <= startMs && isSound(each));
-    // Nobody checks the WAL of a replaced history, so none of its backups takes the place of another.
+    // The archive check does not cover the WAL of a replaced history, so none of that history's backups can
+    // replace another.
     const reaching = replaced.filter(({ untilMs }) => untilMs > startMs);
     isCovered = coverAt >= 0 && reaching.length === 0;
     keep(
@@ -418,12 +469,14 @@ function neededBackups(view: NeedView): Needs {
   return { reasons, isFulfilled: isCovered && oldest !== undefined };
 }
 
-/** Whether it builds on no other backup. */
+/** Checks whether a backup is a full backup, which builds on no other. */
 function isFull({ type = "full" }: Backup): boolean {
   return type === "full";
 }
 
-/** As a restore judges it (`chooseBackup`). */
+/**
+ * Checks whether a backup is on a timeline history, by the same rule that a restore uses (`chooseBackup`).
+ */
 function isOn({ end, startWal }: Backup, history: Lineage): boolean {
   return isOnHistory(end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn }, history);
 }

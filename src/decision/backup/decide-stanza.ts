@@ -1,6 +1,7 @@
 /**
- * What a member does about pgBackRest's stanza (`roadmap/0022-backups.md`). A disk that is not mounted looks like a repository without the
- * stanza, and `stanza-upgrade` takes over any cluster's. So both steps rest on what the cluster state remembers.
+ * Decides whether a member creates or upgrades pgBackRest's stanza (`roadmap/0022-backups.md`). An unmounted
+ * disk looks like a repository without the stanza, and `stanza-upgrade` would take over the stanza of any
+ * cluster. So both steps depend on what the cluster state has recorded about the stanza.
  */
 import { isSameJson } from "../../base/json-hash.ts";
 import { hasInheritedArchive } from "../../cluster/backup/apply-stanza.ts";
@@ -17,7 +18,7 @@ import {
 } from "../../cluster/backup/backup-tool.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
-/** From feature level 7 on the state remembers stanzas. */
+/** Checks whether the cluster state records stanzas, which it does from feature level 7 on. */
 export function remembersStanzas({ featureLevel }: ClusterState): boolean {
   return featureLevel >= 7;
 }
@@ -25,16 +26,22 @@ export function remembersStanzas({ featureLevel }: ClusterState): boolean {
 export interface StanzaView {
   readonly state: ClusterState;
   readonly tool: PgBackRest;
-  /** It is the primary, or the head of a site that follows. The others only look. */
+  /**
+   * True if this member is the primary, or the standby leader of a standby cluster. The other members only
+   * check the stanza.
+   */
   readonly isInCharge: boolean;
   readonly repositories: readonly RepositoryStanza[];
 }
 
 export type StanzaDecision =
   | { readonly kind: "run"; readonly step: StanzaStep }
-  /** `note`: the state does not say so yet. */
+  /**
+   * The stanza is ready. `note` is the record that the cluster state still lacks, or null if this member has
+   * nothing to record.
+   */
   | { readonly kind: "ready"; readonly note: NotedStanza | null }
-  /** For the member in charge. */
+  /** This member waits for the member in charge to create or upgrade the stanza. */
   | { readonly kind: "wait" }
   | {
       readonly kind: "refuse";
@@ -42,22 +49,32 @@ export type StanzaDecision =
       readonly problem: string;
     };
 
-/** The stanza that the cluster needs on a host with this tool. Null: none. A drill must not touch the living cluster's. */
+/**
+ * Returns the stanza that the cluster needs on a host with this tool, or null if it needs none. A drill needs
+ * none, because it must not touch the live cluster's stanza.
+ */
 export function neededStanza(state: ClusterState, hostTool: HostTool | null): PgBackRest | null {
   if (state.isDrill === true) return null;
   const tool = toolInUse(hostTool, state.spec);
   if (tool?.kind !== "pgbackrest") return stanzaToolIn(state.spec);
-  // PostgreSQL's own files may have the command. Then the stanza exists, and only another major needs a step.
+  // If the spec has no `archive_command`, PostgreSQL's own configuration files may have one. The stanza then
+  // exists already, and only a change of the major version needs a step.
   const archives = Boolean(state.spec.postgres?.parameters?.cluster?.["archive_command"]);
   return archives || state.formerSystems !== undefined ? tool : null;
 }
 
-/** Absent: no member has seen it with this cluster's data. */
+/**
+ * Returns the cluster state's record of a stanza.
+ * @returns undefined if no member has seen the stanza with this cluster's data.
+ */
 export function notedStanza({ jobs }: ClusterState, name: string): NotedStanza | undefined {
   return jobs?.backup?.stanzas?.find((each) => each.name === name);
 }
 
-/** Both steps write to every repository, so one that cannot be read, or is another cluster's, holds them back. */
+/**
+ * Decides what this member does about the stanza. `stanza-create` and `stanza-upgrade` write to every
+ * repository, so neither runs while one repository is unreadable or belongs to another cluster.
+ */
 export function decideStanza({ state, tool, isInCharge, repositories }: StanzaView): StanzaDecision {
   const { systemIdentifier: present, formerSystems = [] } = state;
   const name = tool.stanza;
@@ -76,7 +93,7 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
   const unfit = repositories.filter(({ system }) => system !== present);
   const [first] = unfit;
   if (first === undefined) {
-    // A repository that the file has named once stays known.
+    // A repository stays in the record once pgBackRest's configuration file has named it.
     const keys = new Set([...(noted?.repositories ?? []), ...repositories.map(({ key }) => key)]);
     const note = { name, system: present ?? "", repositories: [...keys] };
     const isNews = isInCharge && remembersStanzas(state) && !isSameJson(note, noted ?? null);
@@ -96,7 +113,10 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
   return { kind: "run", step: missing.length === 0 ? "stanza-upgrade" : "stanza-create" };
 }
 
-/** Earlier releases have noted no stanza, but the place of their last backup. */
+/**
+ * Checks whether the last successful backup went into a stanza. Earlier releases recorded no stanzas, but
+ * their message about the last backup names its location.
+ */
 function hasBackupIn({ jobs }: ClusterState, stanza: string): boolean {
   const message = jobs?.backup?.succeeded?.line.message ?? "";
   const [, rest] = message.split(completeMessage("", placeOfStanza(stanza)));

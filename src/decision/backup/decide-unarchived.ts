@@ -1,18 +1,19 @@
 /**
- * What a former primary does with WAL that it had not archived (`supervisor/backup/unarchived-wal.ts`). The present primary archives its own copies.
- * Only what that had removed before is archived from here.
+ * Decides what a former primary does with the WAL that it had not archived
+ * (`supervisor/backup/unarchived-wal.ts`). The current primary archives its own copies of that WAL. The
+ * former primary archives only the files that the current primary had already removed.
  */
 import type { ArchiveStatus, UnarchivedWal } from "../../cluster/backup/archive.ts";
 import type { Lineage } from "../../cluster/state.ts";
 
 export interface UnarchivedView {
-  /** In their order. */
+  /** The unarchived segments, oldest first. */
   readonly files: UnarchivedWal["files"];
-  /** The present primary's history. */
+  /** The current primary's timeline history. */
   readonly lineage: Lineage;
-  /** What the present primary knows of the archive. */
+  /** What the current primary knows of the archive. */
   readonly archive: Pick<ArchiveStatus, "lastWal" | "fromWal">;
-  /** When each file was tried last. */
+  /** The time of the last attempt to archive each file. */
   readonly triedAtMs: ReadonlyMap<string, number>;
   readonly nowMs: number;
 }
@@ -25,10 +26,14 @@ export interface UnarchivedStep {
 
 const AGAIN_MS = 10_000;
 
-/** The next steps, in the order of the files. Empty: the present primary is at work, or the archive refused a file a moment ago. */
+/**
+ * Returns the next steps, in the order of the files. The list is empty while the current primary is still
+ * archiving, or if the archive has just refused a file.
+ */
 export function decideUnarchived(view: UnarchivedView): readonly UnarchivedStep[] {
   const steps = view.files.flatMap((file) => stepFor(file, view) ?? []);
-  // After a file that is missing in the archive the next one is of no use.
+  // While one file waits for its retry, no file is archived, because the files after a gap in the archive are
+  // of no use.
   const isHeld = steps.some(
     ({ wal, what }) =>
       what === "archive" && view.nowMs - (view.triedAtMs.get(wal) ?? Number.NEGATIVE_INFINITY) < AGAIN_MS,

@@ -1,4 +1,7 @@
-/** Brings the record of a backup or a restore in line with its supervisor's report. The member whose host does the work decides. Pure. */
+/**
+ * Updates the operation of a backup, a restore or other work on a host from its supervisor's report. The
+ * member whose host does the work makes this decision. All functions are pure.
+ */
 import { assert } from "../../base/assert.ts";
 import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
@@ -14,13 +17,17 @@ export interface HostOperationView {
   readonly operation: Operation;
   readonly reign: ClusterState["reign"];
   readonly featureLevel: number;
-  /** Null: the supervisor has none, or it is another kind of operation. */
+  /**
+   * The supervisor's reports, one field for each kind of work. A report is null if the supervisor has none,
+   * or if the operation is of another kind.
+   */
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
   readonly rehearsal?: RehearsalReport | null;
   readonly lookBack?: LookBackReport | null;
-  /** For how long this member has seen the operation, and since its last line. */
+  /** How long this member has known of the operation. */
   readonly seenForMs: number;
+  /** The time since this member last added a line to the operation's log. */
   readonly silentForMs: number;
 }
 
@@ -29,22 +36,33 @@ type OperationUpdate =
   | Pick<Extract<Step, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
   | { readonly phase: string; readonly message: string };
 
-/** Longer than the member that got the request takes to pass it on, or to end an adoption. */
+/**
+ * How long a new operation may be unknown to the supervisor. It is longer than the member that received the
+ * request needs to forward it.
+ */
 const PASSED_ON_MS = 120_000;
+/**
+ * The same limit for the operations `restore-adopt` and `restore-forget`. It is longer than the member that
+ * received the request needs to finish an adoption.
+ */
 const ADOPTED_MS = 600_000;
 const PROGRESS_MS_MIN = 10_000;
 const MEGABYTE = 2 ** 20;
 
-/** Null: the record is up to date. */
+/**
+ * Returns the command that updates or finishes the operation, or null if the operation's record is up to
+ * date.
+ */
 export function followHostOperation(view: HostOperationView): Step | null {
   const { operation, seenForMs, silentForMs } = view;
   const operationId = operation.id;
   const update = updateOf(view) ?? unheardOf(view);
   if (update === null) return null;
   if ("status" in update) return { kind: "finish-operation", operationId, ...update };
-  // An open copy has nothing new to say until it is closed.
+  // No progress is recorded after a cancellation, nor for an open temporary copy, which has nothing new to
+  // report until it is closed.
   if (operation.cancelledBy !== undefined || operation.phase === "open") return null;
-  // Ever more rarely, so that the log of long work fits its limit.
+  // Progress is recorded at growing intervals, so that the log of a long operation stays within its limit.
   const isDue = update.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
   return isDue ? { kind: "progress-operation", operationId, ...update } : null;
 }
@@ -60,7 +78,8 @@ function updateOf(view: HostOperationView): OperationUpdate | null {
   }
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
   if (operation.kind !== "restore-adopt" || restore?.phase !== "adopted" || !isPrimary) return null;
-  // Below feature level 7 the leader may be of a release that would never end it.
+  // The leader finishes the operation once a standby has the restored data. Below feature level 7 the
+  // operation succeeds at once, because the leader may run a release that would never finish it.
   return reign.tookOverAt?.isRestored === true
     ? {
         phase: ONLY_COPY,
@@ -98,7 +117,10 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
   return { status: "succeeded", message: `the backup is recovered, but not in use: ${reached}${lack}` };
 }
 
-/** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
+/**
+ * Derives the update from the report of a restore test. A successful test is inconclusive if its copy has WAL
+ * that the cluster has lost since, because such a copy says nothing about a restore of the cluster's data.
+ */
 function ofRehearsal(
   report: RehearsalReport,
   reign: ClusterState["reign"],
@@ -128,7 +150,10 @@ function ofRehearsal(
 const unreported = (command: string) =>
   `no member has reported the result; check with 'guacamole ${command}'`;
 
-/** By kind, how long the supervisor may know nothing of it, and why it has failed then. */
+/**
+ * For each kind of operation: how long the supervisor may know nothing of it, and the message with which it
+ * fails after that time.
+ */
 const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, message: string]>> = {
   backup: [PASSED_ON_MS, unreported("backup list")],
   restore: [PASSED_ON_MS, unreported("restore status")],
@@ -139,7 +164,10 @@ const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, mess
   "restore-open": [PASSED_ON_MS, unreported("restore status")],
 };
 
-/** The supervisor has no report of this operation. */
+/**
+ * Decides about an operation of which the supervisor has no report.
+ * @returns null while the operation may keep running.
+ */
 function unheardOf({ operation, seenForMs }: HostOperationView): OperationUpdate | null {
   const { kind, phase, cancelledBy } = operation;
   assert(isHostOperation(kind), "only work on a host is followed here");

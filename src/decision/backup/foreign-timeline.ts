@@ -1,9 +1,12 @@
 /**
- * WAL of another server in the archive, under names that this cluster uses or will use.
+ * Detects WAL of another server in the archive, under names that this cluster uses or will use.
  *
- * A promoted server takes the next timeline number that it knows of, and a standby does not ask the archive. So a primary that died right after
- * its promotion, or a standby that somebody promoted by hand, can have archived files of a timeline whose number is given again. Before that
- * a restore follows the other server; after it the archive refuses the primary's files.
+ * A promoted server takes the next timeline number that it knows of, and a standby does not query the
+ * archive. So a timeline number can be used twice:
+ * 1. A primary dies right after its promotion, or somebody promotes a standby by hand. That server has
+ *    archived files of its new timeline.
+ * 2. Until the cluster uses the same number, a restore follows the other server's timeline.
+ * 3. Once the cluster uses that number, the archive refuses the primary's files.
  */
 import type { TimelineId } from "../../base/ids.ts";
 import {
@@ -14,21 +17,28 @@ import {
   WAL_FILE,
 } from "../../cluster/backup/archive.ts";
 
-/** What the archive answered last. */
+/** The last file that was fetched from the archive for comparison, with the result and the time. */
 export interface AskedFile {
   readonly wal: string;
   readonly answer: ArchiveAnswer;
   readonly atMs: number;
 }
 
-/** Something is wrong, and somebody may be mending it. */
+/**
+ * The interval between fetches while the archive has a foreign file. It is short, because somebody may be
+ * fixing the problem.
+ */
 const TROUBLE_MS = 10_000;
-/** Each question runs `restore_command`, and the archive may be far away. */
+/**
+ * The interval between fetches while no foreign file is known. It is long, because each fetch runs
+ * `restore_command`, and the archive may be far away.
+ */
 const CALM_MS = 60_000;
 
 /**
- * The file that the primary asks the archive for now: one of its own timeline that is refused, or else the history of the next timeline, which
- * must not exist. Null: none.
+ * Returns the file that the primary should fetch from the archive. That is a file of its own timeline that
+ * the archive refuses, or else the history file of the next timeline, which must not exist.
+ * @returns null if no fetch is due.
  */
 export function fileToAsk(
   timeline: TimelineId,
@@ -36,7 +46,8 @@ export function fileToAsk(
   asked: AskedFile | null,
   nowMs: number,
 ): string | null {
-  // The archiver names its last failure until it takes another file, also if that one is settled.
+  // `pg_stat_archiver` shows its last failure until another file is archived, even if that failure has been
+  // resolved.
   const isSettled = waiting === 0 || (asked?.wal === failedWal && asked.answer === "same");
   const isRefused =
     failedWal !== null && WAL_FILE.test(failedWal) && timelineOfWal(failedWal) === timeline && !isSettled;

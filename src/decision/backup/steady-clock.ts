@@ -1,19 +1,26 @@
 /**
- * A wall clock that jumps ahead would move the window past backups that it still needs. So a jump counts only when it has lasted as long as
- * the window: by then all that is from before the jump has really left it.
+ * Protects the retention from a wall clock that jumps forward. Such a jump would move the recovery window
+ * past backups that are still needed. So a jump is trusted only after it has lasted as long as the window. By
+ * then, everything from before the jump has really left the window.
  */
 
-/** Offsets are the wall clock minus the monotonic one. */
+/**
+ * The state of a wall clock that ignores recent forward jumps. Each offset is the wall clock minus the
+ * monotonic clock.
+ */
 export interface SteadyClock {
   readonly offsetMs: number;
-  /** The higher offset that is not trusted yet, and since when it is seen, by the monotonic clock. Null: there is none. */
+  /**
+   * A higher offset that is not trusted yet, and the monotonic time since which it has been seen. Null if
+   * there is none.
+   */
   readonly ahead: { readonly offsetMs: number; readonly sinceMs: number } | null;
 }
 
-/** Less than this is no jump: the two clocks are not read at the same moment. */
+/** A smaller change of the offset is not a jump, because the two clocks are not read at the same moment. */
 const JITTER_MS = 1_000;
 
-/** The clock after a reading. The steady time is `nowMs + offsetMs`. */
+/** Returns the clock's state after a new reading of both clocks. The steady time is `nowMs + offsetMs`. */
 export function afterReading(
   clock: SteadyClock,
   nowMs: number,
@@ -28,11 +35,13 @@ export function afterReading(
 }
 
 /**
- * Nobody sees a jump from before all hosts started. If more than a window lies between the last backup and that start, this is taken for a
- * jump, and counts once it has lasted as long as the window. After a real pause, old backups then go at their usual pace.
+ * Returns the current time without a jump that may have happened before all hosts started, and that no host
+ * could see. If more than one window lies between the last backup and that start, the interval is treated as
+ * a jump, and is trusted once it has lasted as long as the window. After a real outage, old backups then
+ * expire at their usual pace.
  *
- * @param endsMs of the backups, oldest first.
- * @param watchedMs the longest time for which a host has watched its clock.
+ * @param endsMs the end times of the backups, oldest first.
+ * @param watchedMs the longest time for which any host has watched its clock.
  */
 export function withoutUnseenJump(
   nowMs: number,

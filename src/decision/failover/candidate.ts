@@ -1,32 +1,43 @@
-/** A member that could succeed the primary, and why it did not. */
+/** Describes a candidate for promotion, and explains why each other member was passed over. */
 import type { MemberId } from "../../base/ids.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import type { Preference } from "../../cluster/failover/preference.ts";
 import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { type ClusterView, dataMembers, heardStandby, isHeard } from "../cluster-view.ts";
 
-/** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
+/** A pledged member whose WAL is completely known, and cannot grow in the old epoch. */
 export interface Candidate extends Preference {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
-  /** How far it has confirmed WAL, if that is further than it can replay. Null: `position` has all that it has confirmed. */
+  /**
+   * The position up to which the member has acknowledged WAL, if damage keeps it from replaying that far.
+   * Null if `position` covers everything that it has acknowledged.
+   */
   readonly confirmed: EpochPosition | null;
   readonly timelines: readonly TimelineEpoch[];
   readonly replayLeftBytes: number;
+  /** Whether the member may be promoted. */
   readonly isEligible: boolean;
-  /** The words for `isUnfit`. */
+  /** The reason for `isUnfit`, as the end of a sentence. Null if the member is fit. */
   readonly whyUnfit: string | null;
+  /** Whether the member is the named target, or the old primary that is to be restarted first. */
   readonly isPreferred: boolean;
-  /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
+  /**
+   * Whether this is the old primary, and an operator has ended its epoch. Among equal candidates another
+   * member is then chosen.
+   */
   readonly isUnwanted: boolean;
-  /** The member is being removed or stopped. */
+  /** Whether the member is being removed or stopped. */
   readonly isLeaving: boolean;
 }
 
-/** With more left to replay a member's zone does not count, because writes would wait for that. */
+/**
+ * A member gets no preference for its zone if it has more WAL than this to replay, because writes would have
+ * to wait for that replay.
+ */
 export const ZONE_REPLAY_BYTES_MAX = 16 * 1024 * 1024;
 
-/** For each other member with PostgreSQL, why it was passed over. */
+/** Returns, for each other member with PostgreSQL, why it was passed over. */
 export function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
   const others = dataMembers(view.state).filter(({ id }) => id !== chosen.memberId);
   return others.map(({ id }) => {

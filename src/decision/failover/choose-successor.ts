@@ -1,7 +1,18 @@
 /**
- * Chooses the next primary: the most advanced of the pledged members. Among equals: one that is not being removed, then the named
- * target, then another than the primary that an operator wants replaced, then by the operators' preference
- * (`preference.ts`), then the one with the least WAL left to replay.
+ * Chooses the next primary after an epoch was fenced (`roadmap/0002-failover.md`).
+ *
+ * Each acknowledged commit was flushed by k of the synchronous standbys S. Once |S| − k + 1 of them have
+ * pledged, the old primary can get no further commit acknowledged, and each acknowledged commit is on at
+ * least one pledged standby. An epoch has only one writer, so the pledged member with the most WAL has all of
+ * those commits (F1). Under a lease no standby acknowledges commits, so the choice instead waits until the
+ * old primary has stopped or its lease has expired (F6).
+ *
+ * Among members with equal WAL, the order is:
+ * 1. A member that is not being removed or stopped.
+ * 2. The named target.
+ * 3. Any member other than a primary that an operator wants replaced.
+ * 4. The order of `preference.ts`.
+ * 5. The member with the least WAL to replay.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -41,34 +52,56 @@ import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./q
 import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 import { isRestartFirst } from "./restart-first.ts";
 
+/** The chosen successor, or the reason why none can be chosen yet. */
 export type Succession =
-  /** There are not enough pledges, or not every commit can be found yet. Pledges of `missing` could help. */
+  /**
+   * There are not enough pledges, or the pledged members are not yet known to have every commit. Pledges of
+   * the members in `missing` could help.
+   */
   | { readonly kind: "waiting"; readonly missing: readonly MemberId[]; readonly offer: LossOffer | null }
-  /** The old primary may hold a lease until then. */
+  /** The old primary may hold a lease until `untilMs`. */
   | { readonly kind: "lease"; readonly untilMs: number }
-  /** The old primary, or a standby that is about to pledge, gets time to do so. */
+  /** The old primary, or a standby that is about to pledge, gets a grace period until `untilMs` to do so. */
   | {
       readonly kind: "patience";
       readonly reason: "primary-restarting" | "standbys-pledging" | "standbys-recovering";
       readonly untilMs: number;
     }
-  /** The primary was stopped for a switchover, has commits that no standby has received, and is on its way back. */
+  /**
+   * The primary was stopped for a switchover, may have commits that no eligible standby has received, and is
+   * starting again.
+   */
   | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
-  /** All that have pledged have the data that a restore replaced. */
+  /** Every pledged member has the old data that a restore has replaced. */
   | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
-  /** This standby has, or may have, confirmed WAL that it cannot replay, and nobody who has pledged can. */
+  /**
+   * The standby `byId` has, or may have, acknowledged WAL that it cannot replay, and no other pledged member
+   * can replay that WAL.
+   */
   | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
-  /** A member that the choice rests on has not yet replayed the WAL that may be damaged. */
+  /** The choice depends on `memberId`, which has not yet replayed the WAL that may be damaged. */
   | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossOffer | null }
-  /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
+  /**
+   * Pledges are missing, as with `waiting`, and none of the pledged members may be promoted, not even with an
+   * accepted loss.
+   */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
-  /** The only member with every commit may not be promoted. */
+  /** The only member with every commit, `byId`, may not be promoted. */
   | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossOffer | null }
-  /** Some applications would not work on the only member that could be appointed, so a fit one gets time to pledge. */
+  /**
+   * Some applications would not work on the only member that could be appointed now, so a fit member gets
+   * until `untilMs` to pledge.
+   */
   | { readonly kind: "unfit"; readonly memberId: MemberId; readonly why: string; readonly untilMs: number }
-  /** Under a lease: whoever may be promoted has WAL of another history, with timelines of the same numbers. */
+  /**
+   * Under a lease, every member that may be promoted has WAL of another history, whose timelines only have
+   * the same numbers.
+   */
   | { readonly kind: "diverged"; readonly offer: LossOffer }
-  /** Under a lease: the most advanced member lacks more than may be lost without a confirmation. */
+  /**
+   * Under a lease, the most advanced member lacks more WAL than may be lost without an operator's
+   * confirmation.
+   */
   | { readonly kind: "too-far-behind"; readonly lacksBytes: number; readonly offer: LossOffer }
   | {
       readonly kind: "chosen";
@@ -77,25 +110,31 @@ export type Succession =
       readonly timelines: readonly TimelineEpoch[];
       readonly cohort: Cohort;
       readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
-      /** What may be lost, in words. Null: no acknowledged commit. */
+      /** A description of what may be lost. Null if no acknowledged commit is lost. */
       readonly loss: string | null;
     };
 
-/** The member that an operator could have appointed nevertheless, by accepting the loss of what it lacks. */
+/**
+ * The member that an operator can have appointed anyway, by accepting the loss of the commits that it lacks.
+ */
 export interface LossOffer {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
 }
 
 /**
- * Chooses the successor of a fenced epoch, or says what is missing.
+ * Chooses the successor of a fenced epoch, or returns what the choice is waiting for.
  *
  * WAL is ordered as Raft orders logs: by the epoch that wrote it, then by length.
  *
- * Invariant (F1): the chosen member has at least as much WAL as every member of a set that overlaps with each set that can have
- * acknowledged a commit. Or it has as much as the old primary itself, which has stopped and pledged. Or the epoch had a lease, or an
- * operator accepted a loss, and `loss` says so. This also holds for a target outside every cohort: its WAL begins with all that such a
- * member has (`namedOutsider`).
+ * Invariant (F1): one of the following holds for the chosen member.
+ * - It has at least as much WAL as every member of a set that overlaps with each set that can have
+ *   acknowledged a commit.
+ * - It has as much WAL as the old primary itself, which has stopped and pledged.
+ * - The epoch had a lease, or an operator accepted a loss, and `loss` describes what may be lost.
+ *
+ * This also holds for a target that is not a synchronous standby (`namedOutsider`). It is considered only if
+ * it has the old primary's last record, or all WAL of the most advanced pledged member.
  */
 export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   assert(reign.fence !== null, "a successor is chosen for a fenced reign only");
@@ -112,7 +151,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const mayWin = !isCounted && (hasEnd(outsider) || hasAllOf(outsider, inside));
   const candidates = mayWin ? [...inside, outsider] : inside;
   const ranked = [...candidates].sort(byMerit);
-  // If the rules leave nobody to appoint, an operator can still accept what other members lack.
+  // If none of the ranked members can be offered, an operator can still promote another pledged member by
+  // accepting the loss of what it lacks.
   const spare =
     offerOf(ranked) !== null ? [] : [...pledgedCandidates(view, reign, outsiders(view, asked))].sort(byMerit);
   const offered = [...ranked, ...spare];
@@ -123,13 +163,16 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
   const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
-  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
+  // If every rule is a lease, no commit was guaranteed to survive. Any other rule guarantees its commits, and
+  // must be satisfied.
   const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
   const doubtedLsn = reign.doubtedLsn ?? 0;
   const isUnchecked = ({ position, replayLeftBytes }: Candidate) =>
     position.lsn - replayLeftBytes < doubtedLsn;
   const isChecking = (each: Candidate) => isUnchecked(each) && each.position.lsn >= doubtedLsn;
-  // A restart makes a standby forget all WAL beyond damage, so until it has replayed past the doubt its pledge does not show what it has acknowledged.
+  // Standbys may have received zeros in place of the WAL before `doubtedLsn`, and a restart makes a standby
+  // forget all WAL beyond such damage. So until a standby has replayed up to that LSN, its pledge does not
+  // show what it has acknowledged.
   const forgetful = isPromised ? inside.filter(isUnchecked) : [];
   const telling = pledged.difference(new Set(forgetful.map(({ memberId }) => memberId)));
   const isShownByStandbys =
@@ -148,7 +191,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     ranked.some(hasInherited) &&
     (isShownByStandbys || telling.has(reign.primaryId));
   if (!isDiscovered) {
-    // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
+    // Even an accepted loss must wait for the lease. The operator accepted the loss that was shown, not the
+    // commits and reads that the old primary would still serve meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
     if (isWaitedFor && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
     if (taken !== undefined) return choose(view, reign, taken, offered, ACCEPTED_LOSS);
@@ -165,7 +209,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       return { kind: "excluded", byId: excluded.memberId, missing };
     return { kind: "waiting", missing, offer };
   }
-  // Its commits are safe, but its readers would get old data once there is another primary.
+  // The old primary's commits are safe, but until its lease expires it could serve stale reads beside the new
+  // primary.
   if (needsLease(view.state) && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
   const patience =
     givePatience(view, reign, pledged, isLeased) ??
@@ -180,11 +225,12 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       hasInherited(each) &&
       (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
   );
-  // What a member is passed over for must cost no commits, also where none were promised.
+  // Passing over a member with a defect must not cost commits, even if none were guaranteed. So only members
+  // as advanced as the first promotable one remain.
   const isAsGood = (each: Candidate) =>
     hasEnd(each) || compareWal(each.position, (able[0] ?? each).position) === 0;
   const best = able.filter(isAsGood);
-  // Whoever names a member overrides what is known against it.
+  // A member that the fence names as its target is acceptable despite its known defects.
   const isWanted = (each: Candidate) =>
     each.memberId === reign.fence?.preferredId || !(each.isUnfit || each.refusesAll);
   const chosen = taken ?? best.find(isWanted) ?? best[0];
@@ -196,7 +242,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
   if (forFit !== null) return forFit;
-  // A promotion would end at a damaged record without a word, and the old primary, which has what follows, would be rewound.
+  // The chosen member must first replay the WAL that may be damaged. A promotion would silently stop at a
+  // damaged record, and the old primary, which has the WAL after that record, would be rewound.
   if (isChecking(chosen) && chosen !== taken)
     return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
@@ -208,7 +255,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const lastSeen = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
   if (!mayLackCommits(reign)) return choose(view, reign, chosen, candidates, unguardedLoss(lastSeen));
   const lacksBytes = lackOf(view, reign, chosen);
-  // The primary's snapshot is rewound after the promotion, so only an operator may choose a standby that has less.
+  // If the old primary came back from a snapshot, that snapshot is rewound after the promotion. So only an
+  // operator may choose a standby that has less WAL than the snapshot.
   const isBehindSnapshot = chosen.position.lsn <= snapshotLsnOf(reign);
   if ((lacksBytes > lackAllowed(view) || isBehindSnapshot) && chosen !== taken)
     return {
@@ -219,7 +267,10 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
 }
 
-/** The pledged member that has confirmed WAL which not even the furthest one can replay. Undefined: there is none. */
+/**
+ * Returns a pledged member that has acknowledged WAL which not even the most advanced member can replay.
+ * Undefined if there is none.
+ */
 function withUnreadWal(
   reign: Reign,
   pledged: readonly Candidate[],
@@ -229,16 +280,23 @@ function withUnreadWal(
     ({ memberId, position }) => memberId === reign.primaryId && position.lsn >= (reign.doubtedLsn ?? 0),
   );
   return pledged.find(({ confirmed, position }) => {
-    // If the old primary has got beyond the damage, its own WAL is whole. What the standby has beyond that is part of a torn record.
+    // If the old primary has pledged with a position beyond the standby's damage, its own WAL is intact.
+    // Whatever the standby has beyond that position is only part of a torn record.
     const isPassed = former !== undefined && compareWal(former.position, position) > 0;
     return confirmed !== null && !isPassed && compareWal(confirmed, furthest.position) > 0;
   });
 }
 
-/** For so long all databases stay without a primary for the sake of one. A crashed primary is back within this time. */
+/**
+ * How long a failover waits for a fit member to pledge. Meanwhile all databases are without a primary,
+ * perhaps for the sake of just one. A crashed primary is back within this time.
+ */
 export const FIT_MS_MAX = 5_000;
 
-/** Null: the unfit member is appointed, because nobody else can come, or nobody has. */
+/**
+ * Returns the wait for a fit member to pledge. Null if the unfit member should be appointed, because all
+ * members that were asked have pledged or the time is over.
+ */
 function awaitFit(
   view: ClusterView,
   { memberId, whyUnfit: why }: Candidate,
@@ -254,20 +312,29 @@ function isPlanned({ fence }: Reign): boolean {
   return fence?.reason === "switchover";
 }
 
-/** The old primary's word would stand alone. */
+/**
+ * Returns the wait for standbys that are still recovering, or null if there is no reason to wait any longer.
+ * It applies if the choice would otherwise rely on the old primary's position alone.
+ */
 function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
   const untilMs = standbysAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
 }
 
-/** No standby that may be promoted has the old primary's last record. In a switchover that primary has not failed, so nothing has to be lost. */
+/**
+ * Returns the wait for the old primary to come back, or null. It applies to a switchover under a lease, if no
+ * eligible standby has the old primary's last record. That primary has not failed, so nothing has to be lost.
+ */
 function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null): Succession | null {
   if (!isPlanned(reign) || !mayLackCommits(reign) || offer === null) return null;
   const untilMs = primaryAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
 }
 
-/** Data of an earlier time, of which a person said that it counts from now on. */
+/**
+ * Returns the pledged member whose restored, older data an operator has accepted as the cluster's data. Null
+ * if there is none.
+ */
 function acceptedRestore(view: ClusterView, reign: Reign): Candidate | null {
   const memberId = view.state.acceptedLoss?.memberId;
   if (memberId === undefined || view.observations.get(memberId)?.status.isRestored !== true) return null;
@@ -275,7 +342,10 @@ function acceptedRestore(view: ClusterView, reign: Reign): Candidate | null {
   return candidate !== null && isLossAccepted(view.state, candidate, view.nowWallMs) ? candidate : null;
 }
 
-/** The others get a moment to pledge: whatever the old primary acknowledges after that is lost, too. */
+/**
+ * Chooses the member with the restored data. The other members first get a short time to pledge, because
+ * whatever the old primary still acknowledges is lost too.
+ */
 function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): Succession {
   const others = pledgedCandidates(view, reign, participants(view, reign));
   const isOver =
@@ -284,13 +354,15 @@ function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): 
     return { kind: "lease", untilMs: view.leaseUntilMs };
   const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_MS_MAX;
   if (!isOver && view.nowMs < untilMs) return { kind: "patience", reason: "standbys-pledging", untilMs };
-  // All others have to be cloned first: they join the cohort once they stream.
+  // The restored member is passed as the only candidate. All others have to be cloned first, and become
+  // synchronous standbys once they stream.
   return choose(view, reign, adopted(view, reign, restored), [restored], RESTORED_LOSS);
 }
 
 /**
- * Its last timeline counts as written in the epoch that begins with it. So nobody takes it for the one of the same number on another host
- * with a restored backup, which a person accepted before or will accept later.
+ * Attributes the last timeline of the restored data to the new epoch. That distinguishes it from a timeline
+ * with the same number in another host's restored backup, which an operator has accepted before or will
+ * accept later.
  */
 function adopted(view: ClusterView, reign: Reign, restored: Candidate): Candidate {
   const { timeline } = restored.position;
@@ -317,13 +389,19 @@ function choose(
   };
 }
 
-/** The member that an operator could appoint with a loss: the most advanced one that may be promoted, and stays. */
+/**
+ * Returns the member that an operator could appoint by accepting a loss: the most advanced one that may be
+ * promoted and is not being removed or stopped.
+ */
 function offerOf(ranked: readonly Candidate[]): LossOffer | null {
   const best = ranked.find(({ isEligible, isLeaving }) => isEligible && !isLeaving);
   return best === undefined ? null : { memberId: best.memberId, position: best.position };
 }
 
-/** The old primary has stopped and pledged, so its supervisor refuses to promote it in this epoch. It needs no lease any more. */
+/**
+ * Checks whether the old primary has stopped and pledged. Its supervisor then refuses to promote it in this
+ * epoch, so nobody has to wait for its lease.
+ */
 export function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
   const observation = view.observations.get(reign.primaryId);
   if (observation === undefined || observation.status.promises.pledgedEpoch < reign.epoch) return false;
@@ -332,33 +410,39 @@ export function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
 }
 
 /**
- * The last checkpoint of an old primary that stopped cleanly and pledged. It has written nothing after it. So a standby on the same
- * timeline that has received anything beyond the start of that record has every commit (F1), and nobody can acknowledge any more (F5).
+ * Returns the position just past the start of the old primary's shutdown checkpoint, if that primary has
+ * stopped cleanly and pledged. It has written nothing after that record. So a standby on the same timeline
+ * that has reached this position has every commit (F1), and no further commit can be acknowledged (F5).
  */
 export function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
   const status = view.observations.get(reign.primaryId)?.status;
-  // A stopped standby ends with an older checkpoint, after which there is more WAL.
+  // The server must have shut down as a primary. A stopped standby's control file names an older checkpoint,
+  // after which there is more WAL.
   if (status?.postgres.kind !== "stopped" || status.postgres.isFinal !== true) return null;
   if (doubtOfMember(view, reign.primaryId) !== null) return null;
   const { promises, postgres } = status;
-  // It must have ended this epoch, not an earlier one.
+  // The shutdown must have ended this epoch, not an earlier one.
   if (promises.pledgedEpoch < reign.epoch || promises.walEpoch !== reign.epoch) return null;
   if (postgres.timeline !== reign.lineage?.timeline) return null;
   return { epoch: reign.epoch, timeline: postgres.timeline, lsn: (postgres.checkpointLsn + 1) as Lsn };
 }
 
-/** How long to wait for a standby that is heard, when its pledge is not needed to end the epoch. */
+/**
+ * How long to wait for the pledge of a responsive standby, when that pledge is not needed to end the epoch.
+ */
 const PLEDGE_MS_MAX = 4_000;
 
 /**
- * The same for those who acknowledge the next primary's commits. Without them it would take no writes until they have joined its cohort, which
- * takes about as long.
+ * How long to wait for the pledges of the standbys that are to acknowledge the next primary's commits.
+ * Without their pledges, that primary would accept no writes until they have become its synchronous standbys,
+ * which takes about as long.
  */
 const COHORT_PLEDGE_MS_MAX = 150;
 
 /**
- * If all commits are safe already, or none was promised, a short wait still helps: for the old primary, which has everything, for the
- * most advanced standby, and for enough standbys to acknowledge commits at once.
+ * Returns a grace period before the appointment, or null. Even if all commits are safe already, or none was
+ * guaranteed, a short wait for more pledges helps: for the old primary, which has all WAL, for the named
+ * target, for the most advanced standby, and for enough standbys to acknowledge commits immediately.
  */
 function givePatience(
   view: ClusterView,
@@ -371,11 +455,12 @@ function givePatience(
   if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
     return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
   const targetId = reign.fence?.preferredId;
-  // A pause that the cluster bears must not cost the target its turn: appointing another member would take a second switchover.
+  // The target gets the whole heartbeat timeout. A pause that the cluster tolerates must not disqualify it,
+  // because appointing another member would require a second switchover.
   const targetUntilMs = sinceMs + patienceOf(view.state.spec).hostMs;
   const isTargetAwaited =
     targetId != null &&
-    // A primary that is to come back has had its own time above.
+    // A primary that is to be restarted first has had its own grace period above.
     !(targetId === reign.primaryId && isToComeBack(view, reign)) &&
     (isFollowingOutsider(view, reign, targetId)
       ? isOutsiderAboutToPledge(view, reign, targetId)
@@ -395,7 +480,10 @@ function givePatience(
     : null;
 }
 
-/** Fewer standbys have pledged than the next primary's commits wait for, and another one is about to. */
+/**
+ * Checks whether fewer standbys have pledged than the next primary's commits will wait for, while another
+ * standby is about to pledge.
+ */
 function isCohortLate(
   view: ClusterView,
   reign: Reign,
@@ -403,7 +491,7 @@ function isCohortLate(
   late: readonly MemberId[],
 ): boolean {
   const standbys = [...pledged].filter((id) => id !== reign.primaryId);
-  // One of them is promoted.
+  // More than k standbys are needed, because one of them is promoted.
   const isThere = standbys.length > nextK(view, reign);
   return !isThere && late.some((id) => heardStandby(view, id)?.isReplayingOwnWal !== true);
 }
@@ -418,7 +506,10 @@ function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId):
   return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
 }
 
-/** The policy is to let the primary come back first, and its member is heard, or the fence says that it may come back. */
+/**
+ * Checks whether the old primary should get the chance to restart first. The policy must ask for that, and
+ * either its member is responsive or the fence names it as preferred.
+ */
 function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
   return (
     isRestartFirst(view.state.spec, fence) && (isHeard(view, primaryId) || fence?.preferredId === primaryId)
@@ -426,8 +517,9 @@ function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
 }
 
 /**
- * How much a successor under a lease lacks of the WAL that the primary was last seen to have. If the histories have parted, it is
- * counted from there. 0 if the primary was not seen.
+ * Returns how many bytes a successor under a lease lacks of the WAL that the primary was last seen to have.
+ * If their histories have diverged, the bytes are counted from the point of divergence. Returns 0 if no
+ * position of the primary is known.
  */
 function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
   const relation = relationOf(view, reign, candidate);
@@ -436,14 +528,18 @@ function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
   return Math.max(0, Math.max(view.primaryLsn ?? 0, snapshotLsnOf(reign)) - sharedLsn);
 }
 
-/** Where the primary last stopped cleanly, if the epoch ends because its data is a snapshot. Otherwise -1, which is before all WAL. */
+/**
+ * Returns the LSN of the primary's last clean shutdown, if the epoch was fenced because the primary's data is
+ * a snapshot. Otherwise returns -1, which is before all WAL.
+ */
 function snapshotLsnOf({ fence, resume }: Reign): number {
   return fence?.reason === "primary-set-back" ? (resume?.fromLsn ?? -1) : -1;
 }
 
 /**
- * How a candidate's WAL relates to this epoch's. Under a lease any member that lacks little may take over. But one whose timelines only
- * have the same numbers lacks everything since the histories parted, however far it seems to be. (Found by the simulation, seed 415.)
+ * Returns how a candidate's WAL relates to this epoch's history. Under a lease, any member that lacks little
+ * WAL may be promoted. But a member whose timelines only have the same numbers lacks everything since the
+ * histories diverged, however high its LSN is.
  */
 function relationOf(view: ClusterView, reign: Reign, { memberId, position }: Candidate): Relation {
   const promises = view.observations.get(memberId)?.status.promises;
@@ -455,7 +551,10 @@ function lackAllowed({ state: { spec } }: ClusterView): number {
   return spec.durability.mode === "async" ? spec.durability.maxLagBytes : Number.POSITIVE_INFINITY;
 }
 
-/** The pledges show nothing of commits that waited for no standby. Null: the primary was not seen to have settings for such commits. */
+/**
+ * Describes the possible loss of commits that waited for no standby because `synchronous_commit` was lowered.
+ * Pledges prove nothing about those commits. Null if the primary was not seen to have such settings.
+ */
 export function unguardedLoss(primary: PostgresStatus | null | undefined): string | null {
   const { unguarded = [] } = primary?.kind === "primary" ? primary : {};
   return unguarded.length === 0
@@ -471,7 +570,10 @@ function leaseLoss(lacksBytes: number): string {
     : `asynchronous replication: at least ${lacksBytes} bytes of the old primary's WAL are lost`;
 }
 
-/** All members that may have acknowledged commits, and the old primary. Under a lease every member with data. */
+/**
+ * Returns the members whose pledges the choice asks for: the old primary, and all standbys that may have
+ * acknowledged commits. Under a lease, every member with PostgreSQL that is not being removed is included.
+ */
 function participants(view: ClusterView, reign: Reign): readonly MemberId[] {
   const acknowledging = rulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
   const others = isLeasedReign(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
@@ -479,8 +581,9 @@ function participants(view: ClusterView, reign: Reign): readonly MemberId[] {
 }
 
 /**
- * The named target, if it is outside every cohort, has recorded this epoch on its disk, and has pledged. It does not count as a pledge,
- * but it can still be chosen (`covers`).
+ * Returns the named target if it is not among the `participants` (the old primary and its synchronous
+ * standbys), has recorded this epoch on its disk, has pledged, and may be promoted. Its pledge is not among
+ * those that end the epoch, but it can still be chosen if it has all WAL (`covers`).
  */
 function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
   const targetId = reign.fence?.preferredId ?? null;
@@ -489,14 +592,18 @@ function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
   return candidate?.isEligible === true && !candidate.isLeaving ? candidate : null;
 }
 
-/** The same for the preferred zone, which `acrossZones` keeps out of the cohort while the primary is there. Nobody waits for its pledge. */
+/**
+ * Returns the best pledged standby in the preferred zone that is not a synchronous standby. With
+ * `acrossZones`, the standbys in that zone are not synchronous while the primary is there. The choice does
+ * not wait for their pledges.
+ */
 function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candidate[]): Candidate | null {
   const ids = stayingDataMembers(view.state)
     .filter(
       (member) => !isNeverSynchronous(view.state, member) && isFollowingOutsider(view, reign, member.id),
     )
     .map(({ id }) => id);
-  // It may win by its WAL alone, so nothing may speak against it.
+  // This standby may win by its WAL position alone, so it must have no known defect.
   const [best = null] = pledgedCandidates(view, reign, ids)
     .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
     .filter((each) => !each.isDamaged && !each.isUnresolved)
@@ -506,16 +613,19 @@ function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candid
 }
 
 function isFollowingOutsider(view: ClusterView, reign: Reign, id: MemberId): boolean {
-  // WAL that a member receives with the settings of an earlier epoch counts as older than it is, so it says nothing.
+  // The member must have recorded this epoch. WAL that it receives with the settings of an earlier epoch is
+  // taken for older than it is, so its position would prove nothing.
   const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
   return isFollowing && !participants(view, reign).includes(id);
 }
 
 /**
- * Whether a member's WAL begins with everything up to a point: it is on the same timeline, written in the same epoch, and at least as long.
- * An epoch has one writer, so the shorter WAL is a beginning of the longer.
+ * Checks whether a member's WAL contains everything up to the given position: it is on the same timeline,
+ * written in the same epoch, and at least as long. An epoch has only one writer, so the shorter WAL is a
+ * prefix of the longer.
  *
- * @param history which epochs wrote the timelines up to there. A record that contradicts it is not trusted.
+ * @param history which epochs wrote the timelines up to that position. A member whose record contradicts this
+ * history is not trusted.
  */
 function covers(
   { position, timelines }: Candidate,
@@ -532,8 +642,9 @@ function hasAllOf(candidate: Candidate, others: readonly Candidate[]): boolean {
 }
 
 /**
- * Whether a member has everything that the epoch's primary had at its appointment: it has reached that position on the same timeline,
- * written in the same epoch, or on the timeline that grew out of it. The previous primary has it, unless it has lost data since.
+ * Checks whether a member has all WAL that the epoch's primary had at its appointment. The member must have
+ * reached that position, either on the same timeline as written in the same epoch, or on the timeline that
+ * branched off it. The previous primary has that WAL, unless it has lost data since.
  */
 function hasBeginning({ epoch, appointedAt, timelines }: Reign, candidate: Candidate): boolean {
   if (appointedAt === null) return false;
@@ -543,8 +654,9 @@ function hasBeginning({ epoch, appointedAt, timelines }: Reign, candidate: Candi
 }
 
 /**
- * Members outside every cohort that have everything the epoch started with, while that may help. Usually this is the previous primary,
- * which may come back before the new cohort has caught up.
+ * Returns the pledged members that are not synchronous standbys, but have all WAL that the epoch started
+ * with. They matter only while rules of an earlier epoch still apply. Usually this is the previous primary,
+ * which may come back before the new synchronous standbys have caught up.
  */
 function fromBefore(view: ClusterView, reign: Reign, asked: readonly MemberId[]): readonly Candidate[] {
   if (!reign.inheritedRules.some(({ isOfBefore }) => isOfBefore === true)) return [];
@@ -557,7 +669,10 @@ function outsiders(view: ClusterView, asked: readonly MemberId[]): readonly Memb
     .filter((id) => !asked.includes(id));
 }
 
-/** Records that name different epochs for one timeline are of different histories. */
+/**
+ * Checks that two lists never name different epochs for the same timeline. Lists that do belong to different
+ * histories.
+ */
 function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): boolean {
   return one.every(({ timeline, epoch }) => {
     const theirs = other.find((each) => each.timeline === timeline);
@@ -565,7 +680,10 @@ function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): 
   });
 }
 
-/** The pledged members whose word counts. */
+/**
+ * Returns those of the given members that have pledged, and whose data is trusted
+ * (`cluster/failover/known-data.ts`).
+ */
 export function pledgedCandidates(
   view: ClusterView,
   reign: Reign,
@@ -585,8 +703,8 @@ function pledgedMembers(
     if (observation === undefined || member === undefined || !isHeard(view, memberId)) return [];
     const { postgres, promises } = observation.status;
     if (promises.pledgedEpoch < reign.epoch) return [];
-    // A position counts only if it is the end of that server's WAL: it has replayed everything that it had, and its WAL receiver ended
-    // after the pledge.
+    // A position is usable only if it is the end of that server's WAL: the server has replayed all WAL that
+    // it had at its start, and its WAL receiver has exited after the pledge.
     if (postgres.kind !== "standby" || postgres.walReceiver !== null || postgres.isReplayingOwnWal) return [];
     if (postgres.systemIdentifier !== view.state.systemIdentifier) return [];
     const { timeline, receivedLsn, replayedLsn, damagedAtLsn } = postgres;
@@ -605,9 +723,11 @@ function pledgedMembers(
         replayLeftBytes,
         isEligible:
           whyNeverPrimary(view.state.spec, member) === null ||
-          // A switchover that would lose commits is undone, whatever tags the primary has.
+          // A switchover that would lose commits is undone by appointing the old primary again, whatever tags
+          // that primary has.
           (isPlanned(reign) && memberId === reign.primaryId) ||
-          // Its delay is not in force yet: a commit may rest on it.
+          // A standby with a configured delay is still eligible while a rule names it: the delay is not in
+          // effect yet, and a commit may depend on that standby.
           (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
         whyUnfit: whyUnfit(view, observation.status),
         isPreferred: preferredOf(view, reign) === memberId,
@@ -618,12 +738,15 @@ function pledgedMembers(
   });
 }
 
-/** The preferred one of several members with every commit: the named target, or a primary that comes back first. */
+/**
+ * Returns the member that is preferred among those with every commit: the named target, or an old primary
+ * that is to be restarted first.
+ */
 function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
   return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
 }
 
-/** The best successor first. */
+/** Sorts the best successor first. */
 export function byMerit(a: Candidate, b: Candidate): number {
   return (
     compareWal(b.position, a.position) ||
@@ -636,18 +759,25 @@ export function byMerit(a: Candidate, b: Candidate): number {
   );
 }
 
-/** The primary acknowledges alone, under a lease. */
+/**
+ * The rule for asynchronous replication: there are no synchronous standbys, and the primary acknowledges
+ * commits by itself while it holds a lease.
+ */
 export const LEASED_COHORT: Cohort = { standbyIds: [], k: 0, isLeased: true };
 
-/** For how many standbys the next primary's commits wait at first. An epoch under a lease had no k, so the spec's is used. */
+/**
+ * Returns for how many standbys the next primary's commits wait at first. That is the smallest k of the
+ * epoch's rules and the spec. A rule with a lease has no k, and is ignored.
+ */
 function nextK({ state: { spec } }: ClusterView, reign: Reign): number {
   const before = rulesOf(reign).filter(({ isLeased }) => isLeased !== true);
   return Math.min(synchronousStandbysOf(spec), ...before.map((rule) => rule.k));
 }
 
 /**
- * The first cohort of the next primary: the other members that have pledged, because they are there. k never grows with an appointment.
- * With too few members, commits wait with `block`, and `degrade` reduces k.
+ * Returns the next primary's first synchronous standbys. They are the other pledged members, because those
+ * are known to be running. An appointment never increases k. If there are too few members, commits wait with
+ * `onQuorumLoss: block`, and k is reduced with `degrade`.
  */
 function nextCohort(
   view: ClusterView,
@@ -661,18 +791,21 @@ function nextCohort(
   const k = nextK(view, reign);
   const others = candidates.filter(({ memberId }) => isOther(memberId));
   const staying = others.filter(({ isLeaving }) => !isLeaving);
-  // A member that is being removed still acknowledges if nobody else is there: its removal waits, commits do not.
+  // A member that is being removed still becomes a synchronous standby if too few others are available. Its
+  // removal then has to wait, but commits do not.
   const inside = (staying.length >= k ? staying : others).map(({ memberId }) => memberId);
   const present = inside.length >= k ? inside : [...inside, ...followers(view, reign, chosen)];
   if (present.length >= k) return { standbyIds: present.sort(), k };
-  // Absent members are not in the cohort: a standby whose member is cut off may still receive with old settings, and would acknowledge
-  // for an epoch that it does not know. If k is larger than the cohort, commits wait, and standbys that know the epoch join.
+  // Members that have not pledged are never included. A standby whose member is cut off may still receive WAL
+  // with old settings, and would acknowledge commits for an epoch that it does not know. If k is larger than
+  // the set, commits wait until standbys that know the epoch have joined it.
   return { standbyIds: present.sort(), k: mayDegrade(spec) ? present.length : k };
 }
 
 /**
- * Members outside every cohort that followed the old epoch and have pledged, such as one that followed another standby: they can acknowledge for
- * the next primary at once, where commits would wait for nobody.
+ * Returns the members that are not synchronous standbys, but have followed the old epoch and pledged, such as
+ * a cascaded standby. They can acknowledge the next primary's commits immediately, when those commits would
+ * otherwise have too few standbys to wait for.
  */
 function followers(view: ClusterView, reign: Reign, chosen: Candidate): readonly MemberId[] {
   const { state } = view;

@@ -1,6 +1,9 @@
 /**
- * Chooses the member that a primary is given up for: for the routes, the schedule, the preferred zone, a stop and a restart alike.
- * After the fence, `choose-successor.ts` decides by the WAL that each member has then.
+ * Chooses the target of a planned change of primary. The API's routes, a scheduled switchover, the failback
+ * to the preferred zone, a member's stop and a rolling restart all use these same rules.
+ *
+ * The target is only a preference: after the fence, `choose-successor.ts` decides by the WAL that each member
+ * has at that time.
  */
 
 import { comparePositions } from "../../base/lsn.ts";
@@ -21,45 +24,79 @@ import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, heardStandby } from "../cluster-view.ts";
 
-/** Why the primary would change. A partial defect only ranks a member, unless the primary can just as well stay. */
+/**
+ * Why the primary would change. A defect that affects only part of a member, such as one unusable database,
+ * merely lowers that member's rank. It excludes the member only if the present primary can just as well stay.
+ */
 export type Occasion =
-  /** An operator names the target of a switchover at a later time. Its state is checked then. */
+  /**
+   * An operator names the target of a switchover that is scheduled for a later time. The target's health is
+   * checked when that time comes.
+   */
   | "later"
-  /** An operator names the successor of a failing primary. It need not stream: that primary may be the cause. */
+  /**
+   * An operator names the successor of a failing primary. The successor need not be streaming, because the
+   * failing primary may be the reason why it is not.
+   */
   | "failover"
-  /** An operator names the target, which may then be outside the cohort for being unfit. */
+  /**
+   * An operator names the target of a switchover. The target is accepted even if it was left out of the
+   * synchronous standbys for being unfit.
+   */
   | "named"
-  /** The primary has to go. */
+  /** The present primary must be replaced, for example because its member is to be stopped. */
   | "needed"
-  /** The primary can stay, and serves all databases: it is not given up for a member that does not. */
+  /**
+   * The present primary can stay, and serves all databases. So it is not replaced by a member that cannot
+   * serve all of them.
+   */
   | "optional"
-  /** The return to the preferred zone. Nobody has asked for it, so no defect is worth it. */
+  /**
+   * The automatic failback to the preferred zone. Nobody has asked for this switchover, so a defect or a
+   * grave risk excludes the target.
+   */
   | "return";
 
 export interface TargetRequest {
   readonly occasion: Occasion;
-  /** Absent: all other members with PostgreSQL. */
+  /**
+   * The members to choose from. If absent, all members with PostgreSQL other than the primary are considered.
+   */
   readonly among?: readonly Member[];
-  /** The schedule or operation. The member that its hook was asked about stays the target. */
+  /**
+   * The id of the scheduled switchover or the operation. If the `before-switchover` hook was asked about a
+   * member for this id, that member stays the target while it can take over.
+   */
   readonly id?: string;
 }
 
 export interface Choice {
-  /** Null: no member can take over now. */
+  /** The chosen member, or null if no member can take over now. */
   readonly target: Member | null;
-  /** The objection to each member that cannot, with its name. */
+  /** Lists each member that cannot take over, with its name and the reason. */
   readonly why: string;
-  /** A member that is wanted more has an obstacle that may end by itself: for example, it has just come back. */
+  /**
+   * True if a better member than `target` has an obstacle that may disappear by itself, for example because
+   * that member has just come back.
+   */
   readonly mayImprove: boolean;
 }
 
+/** The reason why one member cannot take over. */
 interface Objection {
-  /** The end of a sentence that starts with the member's name. */
+  /** The reason, as the end of a sentence that starts with the member's name. */
   readonly why: string;
+  /** True if the obstacle may disappear by itself. */
   readonly mayPass: boolean;
 }
 
-/** Of the members without an objection: an undamaged one, then one whose replay keeps up, then the preferred one, then the one with the most WAL. */
+/**
+ * Chooses the best of the members against which there is no objection. They are ranked in this order:
+ * 1. A member without damaged data comes first.
+ * 2. Then a member whose WAL replay keeps up.
+ * 3. Then the member that the operators prefer (`preference.ts`).
+ * 4. Then the member with the most WAL.
+ */
 export function chooseTarget(
   view: ClusterView,
   reign: Reign,
@@ -97,7 +134,10 @@ export function chooseTarget(
   };
 }
 
-/** The operation that excludes a switchover to this member now. A failover never asks. */
+/**
+ * Returns an objection if a running operation excludes a switchover to this member now. A failover is never
+ * blocked by an operation.
+ */
 function heldBy(state: ClusterState, member: Member, occasion: Occasion, id = ""): Objection | null {
   if (occasion === "failover" || occasion === "later" || !shouldRun(member)) return null;
   const holder = holderOf(state, wantedSwitchover(id, member.id));
@@ -112,7 +152,7 @@ function byProgress(view: ClusterView, a: Member, b: Member): number {
   return one == null || other == null ? 0 : comparePositions(one, other);
 }
 
-/** Null: the member can take over. */
+/** Returns the reason why the member cannot take over, or null if it can. */
 export function objectionTo(
   view: ClusterView,
   reign: Reign,
@@ -129,7 +169,10 @@ export function objectionTo(
   return why === null ? null : { why, mayPass: true };
 }
 
-/** The objection that the cluster state has, whatever the member reports. Null: there is none. */
+/**
+ * Returns the reason why the cluster state alone excludes the member, whatever the member reports. Returns
+ * null if there is no such reason.
+ */
 export function whyExcluded({ spec }: ClusterState, member: Member, occasion: Occasion): string | null {
   if (member.kind === "witness") return "has no PostgreSQL";
   if (member.isLeaving) return "is being removed";
@@ -157,7 +200,8 @@ function whyNotReady(view: ClusterView, reign: Reign, member: Member, occasion: 
   if (isUnreachable(view, id)) return "cannot be reached";
   const doubt = doubtOfMember(view, id);
   if (doubt !== null) return `has unknown data (${doubt.why})`;
-  // Silence is no objection either: a follower hears of the others through the leader, which may have failed with the primary.
+  // A member without a recent status is acceptable for a failover. A Raft follower gets the other members'
+  // statuses through the leader, which may have failed together with the primary.
   if (occasion === "failover") return null;
   const standby = heardStandby(view, id);
   if (standby === null) return "does not answer as a standby";

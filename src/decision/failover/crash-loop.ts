@@ -1,7 +1,12 @@
 /**
- * Another failover does not help if one primary after the other fails: because of a query that crashes each of them, or full disks
- * everywhere. Each failover adds a timeline, so after some failures in a row the next one is held, and the reason is shown. But nobody can work
- * during a hold, while PostgreSQL alone would be back after each crash. So a hold is a small share of the time that the loop has lasted (F8).
+ * Slows down failovers when one primary after the other fails.
+ *
+ * Another failover does not help in that case: a query may crash each primary, or all disks may be full. Each
+ * failover also adds a timeline. So after several failures in a row the leader holds the next failover, and
+ * shows the reason.
+ *
+ * But nobody can work during a hold, whereas a PostgreSQL without guacamole would be back after each crash.
+ * So a hold lasts only a small share of the time that the crash loop has lasted (F8).
  */
 import { type FailoverSpec, failoverOf } from "../../cluster/spec/spec.ts";
 import type { FailoverRecord } from "../../cluster/state.ts";
@@ -11,15 +16,16 @@ const HOLD_SHARE = 0.1;
 const LONGEST_HOLD_MS = 300_000;
 
 interface Loop {
-  /** How many primaries have failed in a row, with the present one. */
+  /** How many primaries have failed in a row, including the present one. */
   readonly count: number;
-  /** From the beginning of the present epoch on. */
+  /** How long the next failover is held, counted from the start of the present epoch. */
   readonly holdMs: number;
 }
 
 /**
- * The crash loop that the end of this epoch would continue: how many primaries failed, and until when the next failover is held (by the
- * monotonic clock; in the past if this epoch has lasted long enough). Null: there is none.
+ * Returns the crash loop that a failure of the present primary would continue, or null if there is none.
+ * `count` is the number of failed primaries. `untilMs` is the time, by the monotonic clock, until which the
+ * next failover is held. That time is in the past if the present epoch has lasted long enough.
  */
 export function crashLoop(view: ClusterView): { readonly count: number; readonly untilMs: number } | null {
   const policy = failoverOf(view.state.spec);
@@ -27,7 +33,10 @@ export function crashLoop(view: ClusterView): { readonly count: number; readonly
   return count < policy.crashLoopCount ? null : { count, untilMs: view.reignSinceMs + holdMs };
 }
 
-/** Of the latest automatic failovers, each of which came within `crashLoopMs` after the previous one, not counting holds. */
+/**
+ * Measures the latest series of automatic failovers in which each came within `crashLoopMs` of the previous
+ * one. The time of a hold does not count towards `crashLoopMs`.
+ */
 function latestLoop(
   failovers: readonly FailoverRecord[],
   { crashLoopMs, crashLoopCount }: FailoverSpec,
@@ -35,7 +44,8 @@ function latestLoop(
   let [count, loopedMs, holdMs] = [1, 0, 0];
   for (const [at, record] of failovers.entries()) {
     const previous = failovers[at - 1];
-    // If the wall clock was changed meanwhile, this finds no loop, and nothing is held.
+    // If the wall clock was changed between two failovers, the loop may go unnoticed, and then no failover is
+    // held.
     const lastedMs = previous === undefined ? -1 : record.atMs - previous.atMs;
     const isShort = record.kind === "automatic" && lastedMs >= 0 && lastedMs <= crashLoopMs + holdMs;
     [count, loopedMs] = isShort ? [count + 1, loopedMs + lastedMs] : [1, 0];

@@ -1,14 +1,19 @@
 /**
- * A primary that is cut off: no commit can be acknowledged there, and nobody can tell it that another member has taken over. Clients that
- * still reach it would wait for as long as that lasts. So it takes no more writes, and disconnects the clients that use it: their next
- * connection finds another primary where there is one. PostgreSQL keeps running (F9), answers reads, and takes writes again as soon as it
- * hears a majority or a standby.
+ * Decides what a primary does when the network has cut it off from the Raft leader and from all standbys.
  *
- * Where refused ports show that nobody can take over, clients have nowhere to go, and the primary only waits. A firewall can refuse too, so
- * that conclusion can be wrong. It then costs waiting, and never a commit: the pledges alone keep a replaced primary from acknowledging (F5).
+ * Such a primary cannot get any commit acknowledged, and cannot learn that another member has taken over.
+ * Clients that still reach it would wait for as long as the partition lasts. So the primary becomes
+ * read-only, and disconnects the clients that use it. Their next connection finds the new primary, if there
+ * is one. PostgreSQL keeps running (F9), answers reads, and accepts writes again as soon as it has contact
+ * with a Raft majority or a standby.
  *
- * New sessions are read-only instead of being refused: libpq tries its next host for `target_session_attrs=read-write` then, and does not
- * after a refusal by pg_hba.conf.
+ * If so many voters refuse connections that no failover is possible, clients have nowhere to go, and the
+ * primary only waits. A firewall can refuse connections too, so this conclusion can be wrong. The mistake
+ * makes clients wait, but never loses a commit: the pledges alone keep a replaced primary from acknowledging
+ * commits (F5).
+ *
+ * New sessions are made read-only instead of being refused. With `target_session_attrs=read-write`, libpq
+ * tries its next host after a read-only session, but not after a refusal by `pg_hba.conf`.
  */
 import { patienceOf, quorumMsOf } from "../../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
@@ -18,18 +23,24 @@ import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
 import { needsLease } from "./quorum.ts";
 
-/** However little the patience, two elections are waited for, but at most for so long. */
+/**
+ * However short the heartbeat timeout is, the primary waits for the time of two Raft elections before it
+ * counts as cut off. This constant limits that wait.
+ */
 const LEADERLESS_MS_MAX = 4_000;
 /**
- * Where the host does not let us close a waiting client's connection, its session is ended, and its commit becomes visible although the
- * successor may not have it. So load balancers first hear that this is no primary, and get this time to send readers elsewhere.
+ * How long the primary is read-only before its clients are disconnected.
+ *
+ * If the host does not allow closing a waiting client's connection, the session is terminated instead. Its
+ * commit then becomes visible, although the successor may not have it. So load balancers first learn that
+ * this server is no longer the primary, and get this time to send readers elsewhere.
  */
 const ANNOUNCED_MS = 1_000;
 
 /**
- * The settings of a primary, with or without writers.
+ * Returns the primary's settings, made read-only if the primary is cut off.
  *
- * @param settings those that it has while it takes writes.
+ * @param settings the settings that the primary has while it accepts writes.
  */
 export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): ManagedSettings {
   const { leaderlessMs = null, unwitnessedMs = null, state } = view;
@@ -37,27 +48,36 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
   const mark = state.featureLevel >= FENCE_MARK_FEATURE_LEVEL ? { [FENCE_MARK]: "on" } : {};
   const parameters = { ...settings.parameters, [READ_ONLY]: "on", ...mark };
   const readOnly: ManagedSettings = { ...settings, parameters };
-  // A member that has just started does not know for how long; it goes on with what the one before it found.
+  // A member process that has just started does not know how long the partition has lasted. If the previous
+  // process made PostgreSQL read-only, it stays so.
   const isReadOnly = view.settingsHash === view.hashSettings(readOnly);
   return isReadOnly || cutOffMs(view) >= 0 ? readOnly : settings;
 }
 
-/** For how long the primary counts as cut off. Negative: not yet. */
+/**
+ * Returns for how long the primary has counted as cut off. The result is negative if it does not count as cut
+ * off yet.
+ */
 function cutOffMs(view: MemberView): number {
   const { state, leaderlessMs, unwitnessedMs } = view;
   const electionsMs = Math.min(2 * state.spec.timing.electionMsMax, LEADERLESS_MS_MAX);
   const patience = patienceOf(state.spec);
-  // A primary that leads Raft has been alone for a while when it steps down.
+  // A primary whose member is the Raft leader has already been without a quorum for a while when it steps
+  // down. That time is deducted from the heartbeat timeout.
   const ledAloneMs = quorumMsOf(state.spec.timing) - state.spec.timing.electionMsMin;
   return Math.min(
     (leaderlessMs ?? 0) - Math.max(electionsMs, patience.hostMs - ledAloneMs),
     (unwitnessedMs ?? 0) - patience.cutOffMs,
-    // Members that come back have closed ports one moment, and no leader yet the next. So the patience begins when the proof ends.
+    // When voters come back, their ports open a while before they have elected a leader. So the timeout
+    // starts only when refused connections stop proving that a failover is impossible.
     takeoverPossibleMs(view) - patience.cutOffMs,
   );
 }
 
-/** For how long no refused ports have shown that the other voters are too few for a majority. Infinite: they never did. */
+/**
+ * Returns the time since refused connections last showed that too few other voters run to form a majority.
+ * Returns infinity if they never showed that.
+ */
 function takeoverPossibleMs({ otherVoters = [] }: MemberView): number {
   const majority = Math.floor((otherVoters.length + 1) / 2) + 1;
   const refusalsNeeded = Math.max(1, otherVoters.length - majority + 1);
@@ -66,8 +86,11 @@ function takeoverPossibleMs({ otherVoters = [] }: MemberView): number {
 }
 
 /**
- * Commits are acknowledged without standbys, or nobody takes over: while automatic failover is paused, clients have nowhere else to go, and
- * their commits go on when a standby is back. A lease ends PostgreSQL itself.
+ * Checks whether the primary stays writable even when it is cut off. That is so in these cases:
+ * - Its commits are acknowledged without standbys.
+ * - Automatic failover is paused. Clients then have nowhere else to go, and their commits complete when a
+ *   standby is back.
+ * - It needs a lease, whose expiry stops PostgreSQL anyway.
  */
 function mayAcknowledge(state: ClusterState): boolean {
   const { reign, pauses = [] } = state;
@@ -75,7 +98,7 @@ function mayAcknowledge(state: ClusterState): boolean {
   return reign.cohort.k === 0 || reign.pendingCohort?.k === 0;
 }
 
-/** Whether the clients that use this primary are to be disconnected now. */
+/** Checks whether the clients that use this primary must be disconnected now. */
 export function mustSendClientsAway(view: MemberView, { reason }: Plan): boolean {
   return reason === "cut-off" && cutOffMs(view) >= ANNOUNCED_MS;
 }

@@ -1,6 +1,9 @@
 /**
- * The one gate before a rewind or a clone (F7): is what goes away on the primary, or did an operator give it up? Known data is, as far as
- * it was acknowledged. WAL after a fork is kept beside it.
+ * The single check that comes before every rewind and clone (F7). A member's data may be replaced only if the
+ * primary has what would be destroyed, or if an operator has given the data up.
+ *
+ * For known data (`known-data.ts`), the primary has every acknowledged commit. Diverged WAL is saved beside
+ * the data before it is destroyed.
  */
 
 import { LSN_ZERO, type Position } from "../../base/lsn.ts";
@@ -16,19 +19,21 @@ import { keepFollowedData } from "../site/keep-followed-data.ts";
 import { beganWithRestored, relate } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 
-/** The test of `known-data.ts`, for this member's own data. */
+/** Applies the test of `known-data.ts` to this member's own data. Returns null if the data is known. */
 export function ownDoubt(view: MemberView): Doubt | null {
   return doubtOf(view, { ...view, memberId: view.selfId });
 }
 
 /**
- * What the member does instead of replacing its data. Null: the data may go.
+ * Returns the plan that the member follows instead of replacing its data, or null if the data may be
+ * replaced.
  *
- * @param need why it would be replaced.
+ * @param need the reason why the data would be replaced.
  */
 export function keepData(view: MemberView, reign: Reign, need: string): Plan | null {
   if (ownDoubt(view) !== null) return awaitOperator(view, reign);
-  // The primary has every commit of a delayed standby, but not its older state.
+  // The primary has every commit of a delayed standby, but not the older state of the data that the standby
+  // exists to preserve.
   const isOlder = delayInForce(view) !== null && view.needsClone === null;
   return isOlder
     ? wait("delayed-data-kept", need)
@@ -36,8 +41,11 @@ export function keepData(view: MemberView, reign: Reign, need: string): Plan | n
 }
 
 /**
- * Unknown data may be the only copy of something, so it waits for an operator. Null: it is known, or was decided about. What guacamole
- * restored waits only while this epoch is to end for it, since the backup is still there.
+ * Returns a plan to wait for an operator if the member's data is unknown, because it may be the only copy of
+ * something. Returns null if the data is known, or if an operator has already decided about it.
+ *
+ * Data that guacamole itself restored can be restored again from the backup. So it waits only if the member
+ * has pledged for the present epoch, which is then meant to end in favour of that data.
  */
 export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
   const doubt = ownDoubt(view);
@@ -50,8 +58,8 @@ export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
 }
 
 /**
- * From where on a clone keeps the WAL, as a rewind does: under a lease it may have acknowledged commits that the primary lacks. Null: it
- * has none.
+ * Returns the position from which a clone must save the member's WAL, as a rewind does. Under a lease the
+ * member may have acknowledged commits that the primary lacks. Returns null if there is no such WAL to save.
  */
 export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   const end = positionOf(view.postgres) ?? view.reach;
@@ -63,28 +71,43 @@ export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
 
-/** Also a site that writes: a member that was away may still have the history that this site gave up. */
+/**
+ * Checks whether this cluster is a standby cluster or is linked to one. The site that accepts writes counts
+ * too: a member that was away may still have a WAL history that this site has given up.
+ */
 function hasOtherSite({ state }: MemberView): boolean {
   return state.following != null || state.link != null;
 }
 
-/** Where the primary left the last timeline that this member shares. A site may have acknowledged commits on each one since. */
+/**
+ * Returns the position at which the primary's history left the last timeline that this member shares with it.
+ * A site may have acknowledged commits on each of the member's later timelines. Returns null if there is no
+ * other site, or no earlier timeline.
+ */
 function sharedEnd(view: MemberView, reign: Reign, end: Position): Position | null {
   if (!hasOtherSite(view)) return null;
   const { promises } = view;
   const earlier = reign.lineage?.ancestors.filter(({ timeline }) => timeline < end.timeline) ?? [];
   const isShared = ({ timeline }: Pick<Position, "timeline">) =>
     relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien";
-  // If none is known to be shared, all WAL is kept.
+  // If no timeline is known to be shared, the oldest one is taken, so that all WAL after it is saved.
   const shared = earlier.findLast(isShared) ?? earlier[0];
   return shared === undefined ? null : { timeline: shared.timeline, lsn: shared.endLsn };
 }
 
+/**
+ * Checks whether an operator has asked for this member's data to be replaced, and the member is not the
+ * primary.
+ */
 function isGivenUp({ state, selfId }: MemberView, reign: Reign): boolean {
   return reign.primaryId !== selfId && memberById(state, selfId)?.data === "replace";
 }
 
-/** The epoch is to begin with this very data. Somebody may have restored other data since, or the same again after the promotion. */
+/**
+ * Checks whether the epoch is meant to begin with exactly the restored data that this member has now. The
+ * position is compared because somebody may have restored other data since the appointment, or the same data
+ * again after the promotion.
+ */
 function isAdopted({ selfId, postgres, promises }: MemberView, reign: Reign): boolean {
   if (reign.primaryId !== selfId || !beganWithRestored(reign) || postgres.kind !== "standby") return false;
   if (promises.walEpoch === reign.epoch) return false;

@@ -1,9 +1,16 @@
 /**
- * Decides about the cohort: adapts the primary's synchronous standbys to those that are there, one step at a time.
+ * Adapts the primary's synchronous standbys to the standbys that are available, one step at a time. A *rule*
+ * is one value of `synchronous_standby_names`: a set of standbys, and the number k of them that must flush
+ * each commit.
  *
- * Each step is committed to the log first. Then the primary changes its setting, and then the cohort is settled. Meanwhile a failover
- * needs enough pledges under both rules, so it does not matter when the primary's sessions notice the change. A step is settled only
- * once enough standbys of the new cohort have everything that the old rule may have acknowledged.
+ * Each step has three parts:
+ * 1. The leader commits the new rule to the Raft log, where it is *pending*.
+ * 2. The primary changes its setting.
+ * 3. The leader *settles* the rule, once enough of its standbys have all WAL that the old rule may have
+ *    acknowledged.
+ *
+ * Until the rule is settled, a failover needs enough pledges under both the old and the new rule. So it does
+ * not matter when the primary's sessions notice the change.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -38,6 +45,7 @@ import {
 import type { Reason } from "../reasons.ts";
 import { LEASED_COHORT } from "./choose-successor.ts";
 
+/** Returns the leader's next decision about the synchronous standbys, or null if they need no change. */
 export function decideCohort(
   view: ClusterView,
   reign: Reign,
@@ -55,8 +63,9 @@ export function decideCohort(
 }
 
 /**
- * Whether all WAL senders of the primary use the announced setting: each shows the state of its own standby. (The session that reads
- * the setting may have seen it earlier.)
+ * Checks whether all WAL senders of the primary use the pending rule, by the `sync_state` that each shows for
+ * its standby. The setting itself is no evidence, because the session that reads it may have reloaded it
+ * before the WAL senders did.
  */
 function isKnownToSenders(view: ClusterView, primary: PrimaryStatus, pending: Cohort): boolean {
   const names = cohortNames(view.state, pending);
@@ -66,6 +75,10 @@ function isKnownToSenders(view: ClusterView, primary: PrimaryStatus, pending: Co
   );
 }
 
+/**
+ * Settles the pending rule once it is in effect on the primary, and k of its standbys have flushed all WAL
+ * from before that moment. Holds until then.
+ */
 function settle(view: ClusterView, reign: Reign, primary: PrimaryStatus, pending: Cohort): ClusterDecision {
   const isShown = primary.synchronous.names === cohortNames(view.state, pending);
   const isInEffect = isShown && isSeenOf(view, reign) && isKnownToSenders(view, primary, pending);
@@ -76,7 +89,7 @@ function settle(view: ClusterView, reign: Reign, primary: PrimaryStatus, pending
       connection?.flushedLsn !== undefined && connection.flushedLsn !== null && connection.flushedLsn >= since
     );
   });
-  // Before the primary acknowledges alone, its supervisor must hold a lease (F6).
+  // The primary's supervisor must hold a lease before the primary acknowledges commits without standbys (F6).
   const lease = view.observations.get(reign.primaryId)?.status.lease;
   const lacksLease = pending.isLeased === true && lease?.epoch !== reign.epoch;
   if (!isInEffect || lacksLease || holders.length < pending.k) return hold("cohort-settling");
@@ -85,8 +98,9 @@ function settle(view: ClusterView, reign: Reign, primary: PrimaryStatus, pending
 }
 
 /**
- * The primary knew this cohort at its status. It may have had an equal one before, and a late status about that one says nothing about
- * this one. (Found by the simulation, seed 155.)
+ * Checks whether the primary's member knew the newest rule when it made its status. The primary may have had
+ * an equal rule before, and a delayed status about that earlier rule says nothing about the newest one.
+ * (Found by the simulation, seed 155.)
  */
 function isSeenOf(view: ClusterView, reign: Reign): boolean {
   const known = view.observations.get(reign.primaryId)?.status.cohortKnown;
@@ -94,6 +108,7 @@ function isSeenOf(view: ClusterView, reign: Reign): boolean {
   return known?.epoch === newest.epoch && known.number === newest.number;
 }
 
+/** One change of the synchronous standbys. If `cohort` is null, the leader holds with `reason` instead. */
 interface Step {
   readonly cohort: Cohort | null;
   readonly reason: Reason;
@@ -104,7 +119,8 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   const { standbyIds, k } = reign.cohort;
   const shared = standbyIds.filter((id) => connectionsOf(view, primary, id).some(hasRivals));
   if (shared.length > 0) {
-    // Any server could acknowledge under such a name, so commits wait rather than rely on it.
+    // Another connection uses this standby's name, so any server could acknowledge commits under that name.
+    // The standby is removed even if commits then have to wait.
     const left = standbyIds.filter((id) => !shared.includes(id));
     const least = mayDegrade(view.state.spec) ? Math.min(k, left.length) : k;
     return { cohort: { standbyIds: left, k: least }, reason: "cohort-name-shared" };
@@ -112,7 +128,8 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   const streams = ({ id }: Member) =>
     connectionOf(view, primary, id)?.state === "streaming" && isHeard(view, id);
   const keepsUp = (member: Member) => streams(member) && !isStuck(view, primary, member.id);
-  // If k may be reduced, commits do not wait for a stalled standby until it has been silent for long.
+  // If k may be reduced, a stalled standby counts as missing at once, so that commits do not wait until its
+  // heartbeat timeout expires.
   const isThere = isStalled(view, primary) ? keepsUp : streams;
   const streaming = dataMembers(view.state)
     .filter(isThere)
@@ -122,7 +139,8 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
       (member) =>
         keepsUp(member) && !isNeverSynchronous(view.state, member) && knowsOf(view, reign, member.id),
     )
-    // It may be cloned from a standby that lacks the commits that it would acknowledge from now on (F1).
+    // A standby that is about to be cloned does not join. Its clone's source may be a standby that lacks the
+    // commits that it would acknowledge from now on (F1).
     .filter(({ id }) => standbyIds.includes(id) || !isAboutToBeReplaced(view, id))
     .map(({ id }) => id);
   const able = eligible.filter((id) => isAble(view, id));
@@ -131,8 +149,11 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
     return member !== undefined && isInOtherZone(view.state, reign.primaryId, member);
   });
   const direct = (ids: readonly MemberId[]) => ids.filter((id) => !followsOther(view, reign, id));
-  // A standby that could not pledge would delay the next failover, and one that is unfit would win it if it alone had the last commits. One in the
-  // primary's zone may be lost with it, and one that should follow another member keeps a slow line busy. But each is better than none.
+  // Some standbys are used only if there are too few others, since each is still better than none:
+  // - A standby that could not pledge would delay the next failover.
+  // - An unfit standby would win that failover if it alone had the last commits.
+  // - A standby in the primary's zone may be lost together with the primary.
+  // - A standby that should stream from another standby would load a slow network link.
   const zones = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
   const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
   const sets = needsAll(view.state) ? zones : zones.flatMap((ids) => [ids.filter(isFit), ids]);
@@ -145,9 +166,11 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   if (added !== undefined)
     return { cohort: { standbyIds: [...standbyIds, added].sort(), k }, reason: "cohort-growing" };
 
-  // Only streaming standbys can acknowledge. A larger k would undo what `degrade` has just allowed.
+  // k grows only as far as standbys are streaming, because only those can acknowledge. A larger k would undo
+  // the reduction that `degrade` has just allowed.
   const present = standbyIds.filter((id) => staying.includes(id));
-  // So would one that counts on a slow standby whenever it moves: the next commit would reduce k again.
+  // With `degrade`, a slow standby does not raise k either, even while it advances. The next commit would
+  // only reduce k again.
   const reliable = present.filter(
     (id) => !mayDegrade(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
   );
@@ -162,7 +185,8 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
       reason: "cohort-replacing",
     };
 
-  // It is cloned from a backup or a standby once no rule names it (`replication/clone-from-backup.ts`, `clone-source.ts`).
+  // A standby can be cloned from a backup or from another standby only once no rule names it
+  // (`replication/clone-from-backup.ts`, `clone-source.ts`).
   const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
   const cloned = standbyIds.find(isToBeCloned);
   if (cloned !== undefined && present.filter((id) => id !== cloned).length >= k)
@@ -174,9 +198,10 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   const release = releaseStep(view, reign, staying.length);
   if (release !== null && release.cohort !== null) return release;
 
-  // While enough others stream, a standby that runs and is heard is only reconnecting. It can pledge, so it may stay.
+  // While enough other standbys stream, a missing standby may stay if it runs and its member responds. It is
+  // only reconnecting, and it can still pledge.
   const missing = standbyIds.filter((id) => !streaming.includes(id));
-  // Only standbys of the cohort acknowledge.
+  // Only the standbys that the rule names can acknowledge, so other streaming standbys do not count.
   const isEnough = standbyIds.length - missing.length >= k;
   const lost = isEnough ? missing.find((id) => heardStandby(view, id) === null) : missing[0];
   if (lost === undefined && release === null && !isEnough && standbyIds.length < k) {
@@ -191,42 +216,55 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" };
 }
 
-/** A restart takes one standby after the other away, and an initialization ends when all acknowledge. */
+/**
+ * Checks whether unfit standbys must be synchronous too. A rolling restart needs them because it stops one
+ * standby after the other, and an initialization finishes only when all standbys acknowledge.
+ */
 function needsAll({ restart, operations }: ClusterState): boolean {
   return (
     restart != null || operations.some(({ kind, status }) => kind === "initialize" && status === "running")
   );
 }
 
-/** The standby could help to end this epoch: it would pledge, and has space for WAL. */
+/**
+ * Checks whether the standby could help to end this epoch: it could pledge, and none of its disks is full.
+ */
 function isAble(view: ClusterView, id: MemberId): boolean {
   const disks = view.observations.get(id)?.status.disks ?? [];
   return couldPledge(view, id) && !disks.some(({ isFull }) => isFull);
 }
 
 /**
- * The standby has recorded this epoch on disk. One that receives with the settings of an earlier epoch (its member is frozen or cut
- * off) must not acknowledge: later nobody would know that its WAL is of this epoch.
+ * Checks whether the standby has recorded this epoch on disk. A standby whose member is frozen or cut off may
+ * receive WAL with the settings of an earlier epoch. It must not acknowledge commits, because later nobody
+ * would know that its WAL is of this epoch.
  */
 function knowsOf(view: ClusterView, { epoch }: Reign, id: MemberId): boolean {
   return view.observations.get(id)?.status.promises.walEpoch === epoch;
 }
 
-/** How long a commit may wait, or a standby may be stalled, before k is reduced. */
+/** How long a commit may wait, or a standby may make no progress, before k is reduced. */
 export const STALL_MS = 400;
 
+/** Checks whether a commit has waited for `STALL_MS`, and the settings allow reducing k. */
 function isStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
   return mayDegrade(view.state.spec) && commitWaitMs !== null && commitWaitMs >= STALL_MS;
 }
 
-/** The standby is connected, but has not flushed missing WAL for a while; or its member has just fallen silent. */
+/**
+ * Checks whether the standby has lacked WAL for `STALL_MS` without flushing any. While commits are stalled, a
+ * standby whose member has just stopped responding counts as stuck too.
+ */
 function isStuck(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
   const stuckMs = connectionOf(view, primary, id)?.stuckMs ?? 0;
   const isSilent = silentMs(view, id) >= STALL_MS + beatSlackMsOf(view.state.spec.timing);
   return stuckMs >= STALL_MS || (isStalled(view, primary) && isSilent);
 }
 
-/** The change between acknowledging alone under a lease and a quorum. `as-it-is`: no lease is involved. */
+/**
+ * Returns the step that switches between asynchronous replication under a lease and synchronous replication.
+ * Returns null if the lease is in effect as configured, and `as-it-is` if no lease is involved.
+ */
 function leaseStep(view: ClusterView, reign: Reign, staying: readonly MemberId[]): Step | null | "as-it-is" {
   const { spec } = view.state;
   const hasLease = reign.cohort.isLeased === true;
@@ -240,11 +278,12 @@ function leaseStep(view: ClusterView, reign: Reign, staying: readonly MemberId[]
 }
 
 /**
- * One step towards a cohort without members that are being removed, were left behind by a recovery, are to be stopped, or may not be
- * synchronous.
+ * Returns one step towards a rule without the members that are being removed, were left behind by a recovery,
+ * are to be stopped, or must not be synchronous. Returns null if the rule names no such member.
  *
- * While enough remaining members could acknowledge, the removal waits until enough of them do. If too few remain at all, k is reduced:
- * whoever requested the removal accepted that, whatever `onQuorumLoss` says. For a stop k is reduced only as the settings allow.
+ * If enough remaining members could acknowledge commits, the removal waits until enough of them do. If too
+ * few members remain at all, k is reduced whatever `onQuorumLoss` says, because whoever requested the removal
+ * accepted that. For a stop, k is reduced only if the settings allow it.
  */
 function releaseStep(view: ClusterView, reign: Reign, streamingCount: number): Step | null {
   const { standbyIds, k } = reign.cohort;
@@ -263,8 +302,11 @@ function releaseStep(view: ClusterView, reign: Reign, streamingCount: number): S
 }
 
 /**
- * Replaces an announced cohort of which too few stream: its standbys may be lost for good, and before it is settled no other step is
- * possible. Standbys that stream instead are added. Without any, k is reduced where the settings allow it, or too few members remain.
+ * Replaces a rule that is not settled yet if too few of its standbys stream. Those standbys may be lost for
+ * good, and no other step is possible until the rule is settled. Returns null if the rule can stay.
+ *
+ * Other standbys that do stream are added to the rule. If there are none, k is reduced, provided that the
+ * settings allow it or that too few members remain.
  */
 function retreat(
   view: ClusterView,
@@ -275,7 +317,8 @@ function retreat(
   const { spec } = view.state;
   const change = (cohort: Cohort, reason: Reason) =>
     propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason);
-  // As with a settled cohort, stalled commits wait for nobody if k may be reduced. After a failover standbys get their time to connect.
+  // If k may be reduced, stalled commits do not wait for a stuck standby, just as under a settled rule. The
+  // first rule after a failover is exempt, so that the standbys get time to connect.
   const isUrgent = reign.pendingCohort !== null && isStalled(view, primary);
   const streams = (id: MemberId) =>
     connectionOf(view, primary, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
@@ -289,7 +332,7 @@ function retreat(
   );
   if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
   if (others.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
-  // A standby that runs and is heard is only reconnecting.
+  // A standby that runs, and whose member responds, is only reconnecting.
   const mayStream = standbyIds.filter((id) => streams(id) || (!isUrgent && heardStandby(view, id) !== null));
   if (mayStream.length >= k) return null;
   if (isLeased(spec)) return change(LEASED_COHORT, "cohort-leasing");
@@ -303,19 +346,26 @@ function followsOther({ state }: ClusterView, { primaryId }: Reign, id: MemberId
   return member !== undefined && isCascaded(state, primaryId, member);
 }
 
-/** Neither its tags nor an operator's stop keep the member out of the cohort. */
+/**
+ * Checks that neither the member's tags, nor an apply delay, nor an operator's stop keep it from being a
+ * synchronous standby.
+ */
 function maySynchronize(view: ClusterView, id: MemberId): boolean {
   const member = memberById(view.state, id);
   return member !== undefined && !isNeverSynchronous(view.state, member) && member.stopped === undefined;
 }
 
+/** Returns the members with PostgreSQL, other than the primary, that are not being removed. */
 function stayingOthers(view: ClusterView, reign: Reign): readonly MemberId[] {
   return stayingDataMembers(view.state)
     .map(({ id }) => id)
     .filter((id) => id !== reign.primaryId);
 }
 
-/** Only of the member itself: connections of rivals with its name say nothing about it. */
+/**
+ * Returns the primary's replication connection from this member. Returns undefined if there is none, or if a
+ * rival connection uses the member's name, because the connections then say nothing about the member.
+ */
 function connectionOf(
   view: ClusterView,
   primary: PrimaryStatus,
@@ -330,6 +380,7 @@ function connectionsOf(view: ClusterView, { standbys }: PrimaryStatus, id: Membe
   return standbys.filter((standby) => standby.name.toLowerCase() === name);
 }
 
+/** Checks whether another connection uses the same `application_name` as this one. */
 function hasRivals({ rivals }: StandbyConnection): boolean {
   return rivals !== undefined;
 }

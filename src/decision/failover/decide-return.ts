@@ -1,6 +1,8 @@
 /**
- * Decides whether the primary returns to its preferred zone by itself. The return is a scheduled switchover that is due at once, so it asks
- * the hook, pauses the poolers, and fails like any other (`decide-schedule.ts`).
+ * Decides on the automatic failback, by which the primary returns to its preferred zone.
+ *
+ * A failback is a scheduled switchover that is due at once. So it runs the `before-switchover` hook, pauses
+ * the poolers, and can fail like any other scheduled switchover (`decide-schedule.ts`).
  */
 
 import { formatDuration } from "../../base/duration.ts";
@@ -18,18 +20,28 @@ import { whyNotUnattended } from "../members/unattended.ts";
 import { chooseTarget, objectionTo } from "./choose-target.ts";
 import { lookedFacts, lossesOfSwitchover } from "./price-look.ts";
 
-/** A return that waits because of its price looks again so often: each look lists the files of every database. */
+/**
+ * How often the impact is checked again while a failback waits because it could lose data. The interval is
+ * long because each check lists the files of every database.
+ */
 export const LOOK_AGAIN_MS = 60_000;
 const PRICING: ReturnWait = { why: "the impact of the switchover is being checked" };
 
+/**
+ * A failback that the settings ask for. `afterMs` is how long a member must be healthy before the primary
+ * moves to it.
+ */
 interface WantedReturn {
   readonly reign: Reign;
   readonly afterMs: number;
-  /** The members of the zone. */
+  /** The members with PostgreSQL in the preferred zone that are not being removed. */
   readonly members: readonly Member[];
 }
 
-/** Null: the primary is where it should be, or is not to return by itself. */
+/**
+ * Returns null if the primary is already in the preferred zone, if automatic failback is off, or if there is
+ * no unfenced primary.
+ */
 function wantedReturn(state: ClusterState): WantedReturn | null {
   const { reign, spec } = state;
   const { preferredZone, returnAfterMs: afterMs } = spec.placement ?? {};
@@ -39,7 +51,11 @@ function wantedReturn(state: ClusterState): WantedReturn | null {
   return { reign, afterMs, members };
 }
 
-/** Updates the record. Any gap, a restart and a new primary begin a member's time again. */
+/**
+ * Returns the members of the preferred zone that could take over now, each with the time since which it
+ * could. A member's time starts again after any interruption, after a restart of its PostgreSQL, and with
+ * each new primary.
+ */
 export function seeAble(view: ClusterView): readonly AbleSeen[] {
   const wanted = wantedReturn(view.state);
   if (wanted === null) return [];
@@ -51,6 +67,7 @@ export function seeAble(view: ClusterView): readonly AbleSeen[] {
     });
 }
 
+/** Returns a key that changes with the epoch and with each start of the member's PostgreSQL. */
 function stageOf({ state, observations }: ClusterView, id: MemberId): string {
   return `${state.reign?.epoch} ${observations.get(id)?.status.instance}`;
 }
@@ -60,8 +77,9 @@ function seenOf(view: ClusterView, id: MemberId): AbleSeen | undefined {
 }
 
 /**
- * @param otherwise the leader's decision without the return.
- * @returns null if none begins now. It never holds, so the leader rests while a return waits.
+ * Proposes the failback if it can start now, and otherwise returns null. It never returns a hold, so the
+ * leader can stay idle while a failback waits.
+ * @param otherwise the decision that the leader would make without the failback.
  */
 export function decideReturn(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const wanted = wantedReturn(view.state);
@@ -82,14 +100,20 @@ export function decideReturn(view: ClusterView, otherwise: ClusterDecision): Clu
   );
 }
 
-/** What the return waits for, for `status`. Null: for nothing, or none is wanted. */
+/**
+ * Returns what the failback waits for, to be shown by `guacamole status`. Returns null if it waits for
+ * nothing, or if no failback is wanted.
+ */
 export function whyNoReturn(view: ClusterView, otherwise: ClusterDecision): ReturnWait | null {
   const wanted = wantedReturn(view.state);
   const next = wanted === null ? null : judge(view, wanted, otherwise);
   return next !== null && "why" in next ? next : null;
 }
 
-/** The key of the look that the return needs now. Null: it is not due, or has its facts. */
+/**
+ * Returns the key of the impact check that the failback needs now. Returns null if the failback is not due,
+ * or if its facts are recent enough.
+ */
 export function returnLookKey(view: ClusterView, wait: ReturnWait | null): string | null {
   if (wait === PRICING) return keyOf(view);
   return wait?.losses !== undefined && lookedFacts(view, keyOf(view), LOOK_AGAIN_MS) === null
@@ -101,7 +125,10 @@ function keyOf({ state }: ClusterView): string {
   return `return ${state.reign?.epoch}`;
 }
 
-/** Obstacles that need a person come first, then those that time removes. */
+/**
+ * Returns the target of the failback, or what the failback waits for. Obstacles that need an operator are
+ * reported first, then obstacles that disappear with time.
+ */
 function judge(
   view: ClusterView,
   { reign, afterMs, members }: WantedReturn,
@@ -129,7 +156,8 @@ function judge(
       why: `${longest.member.name} must stay healthy for ${formatDuration(afterMs)}`,
       untilMs: longest.sinceWallMs + afterMs,
     };
-  // By the last look, however old: the warning lasts while the window is closed.
+  // The last impact check is used however old it is, so that the warning stays while the maintenance window
+  // is closed.
   const facts = lookedFacts(view, keyOf(view), Number.POSITIVE_INFINITY);
   const losses = lossesOfSwitchover(view, target.id, facts ?? NO_FACTS, facts !== null);
   if (losses.length > 0)

@@ -1,9 +1,11 @@
 /**
- * Decides about a scheduled switchover. Nothing happens before its time. Then it is started once, cancelled once, or, if the obstacle
- * may pass by itself, waits for a moment. For a risk of its target (`risks.ts`) it waits as long as it may be late.
+ * Decides on a scheduled switchover. Nothing happens before it is due. Then it is either started once or
+ * cancelled once. It first waits briefly for an obstacle that may disappear by itself. If its target has a
+ * risk (`risks.ts`), it waits for as long as it is allowed to be late.
  *
- * Its time is compared with the leader's wall clock, because people set it by such a clock. If that clock is wrong, the switchover is
- * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
+ * The due time is compared with the leader's wall clock, because people schedule by such a clock. If that
+ * clock is wrong, the switchover is early or late by the same amount. The command that starts the switchover
+ * also removes the schedule, so two leaders cannot both start it.
  */
 
 import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
@@ -16,14 +18,22 @@ import { REASONS } from "../reasons.ts";
 import { chooseTarget, type TargetRequest, whyExcluded } from "./choose-target.ts";
 import { handOver } from "./hand-over.ts";
 
-/** After this delay it is cancelled: a switchover that was planned for the night must not happen when everybody works. */
+/**
+ * A switchover that is later than this is cancelled. One that was planned for the night must not happen
+ * during working hours.
+ */
 export const LATE_MS_MAX = 5 * 60_000;
-/** How long to wait for an obstacle that may pass by itself (replication that just broke, a leader that has hardly heard anybody). */
+/**
+ * How long a due switchover waits for an obstacle that may disappear by itself, such as replication that has
+ * just broken, or a new leader that has few statuses yet.
+ */
 export const PATIENCE_MS = 10_000;
 
 /**
- * @param otherwise the leader's decision without the schedule. If that is a hold, the switchover waits.
- * @returns null if nothing is due, or if `otherwise` is the better answer.
+ * Starts, holds or cancels the scheduled switchover.
+ * @param otherwise the decision that the leader would make without the schedule. If it is a hold because of a
+ * problem, the switchover waits.
+ * @returns null if no switchover is due, or if `otherwise` is the better answer.
  */
 export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { scheduledSwitchover: scheduled, reign } = view.state;
@@ -38,7 +48,8 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const { target, why } = chooseTarget(view, reign, requestOf(view.state, scheduled));
   if (target === null) return isPatient ? hold("switchover-due", why) : giveUp(scheduled, why);
   const risk = whyRisky(view, target.id);
-  // It is given up a little before it is too late, so that the record names the risk.
+  // The switchover is cancelled shortly before `LATE_MS_MAX`, so that the recorded reason is the risk and not
+  // the lateness.
   if (risk !== null)
     return lateMs < LATE_MS_MAX - PATIENCE_MS ? hold("switchover-due", risk) : giveUp(scheduled, risk);
   const begun = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
@@ -55,7 +66,9 @@ function giveUp({ id }: ScheduledSwitchover, reason: string): ClusterDecision {
   return propose({ kind: "cancel-switchover", scheduleId: id, reason }, "switchover-given-up");
 }
 
-/** Why it is not possible however long it waits. Null: it may be. */
+/**
+ * Returns the reason why the switchover is impossible however long it waits, or null if it may be possible.
+ */
 function whyNever(
   state: ClusterState,
   { primaryId, targetId }: ScheduledSwitchover,
@@ -75,7 +88,7 @@ function whyNever(
   return objection === null ? null : `${target.name} ${objection}`;
 }
 
-/** Why no switchover is possible in the present state. Null: it is. */
+/** Returns the reason why no switchover is possible in the present state, or null if one is possible. */
 export function whyNoSwitchover(
   { state, observations }: ClusterView,
   otherwise: ClusterDecision,

@@ -1,16 +1,23 @@
 /**
- * A primary whose disk is stalled or full. The test of the disk only names the cause: PostgreSQL may commit all the while, as with its WAL on
- * another volume during a snapshot of the data. So the primary is replaced only once PostgreSQL has not worked for `diskStallMs`.
+ * Judges a primary whose disk is stalled or full.
+ *
+ * The disk probe only names the cause. PostgreSQL may commit all the while, for example if its WAL is on
+ * another volume during a snapshot of the data volume. So the primary is replaced only once PostgreSQL itself
+ * has not worked for `diskStallMs`.
  */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type Judgement, type Lost, lost, suspect } from "./judgement.ts";
 
-/** Null: the disks are sound, or PostgreSQL works, or has not been hindered for long. */
+/**
+ * Returns the verdict that the primary is lost because of a disk. Returns null if the disks are healthy, if
+ * PostgreSQL works nevertheless, or if it has been hindered for less than `diskMs`.
+ */
 export function judgeDisks(status: MemberStatus, diskMs: number, name: string): Lost | null {
   const trouble = troubleOf(status, diskMs, name);
   const hindrance = status.checks?.hindrance;
-  // A member before 0.6.0 does not say whether PostgreSQL works, so the disk's test decides.
+  // A member of a release before 0.6.0 does not report whether PostgreSQL works, so the disk probe alone
+  // decides.
   if (trouble === null || hindrance === undefined) return trouble;
   if (hindrance === null || hindrance.forMs < diskMs) return null;
   return lost(trouble.reason, Math.max(trouble.detectionMs, hindrance.forMs), [
@@ -19,13 +26,17 @@ export function judgeDisks(status: MemberStatus, diskMs: number, name: string): 
   ]);
 }
 
-/** What `status` says of a stalled disk while PostgreSQL works. A full disk has a warning of its own. Null: none is stalled. */
+/**
+ * Returns the suspicion that `guacamole status` shows for a stalled disk while PostgreSQL still works.
+ * Returns null if no disk is stalled. A full disk has a separate warning.
+ */
 export function noteStalledDisk(status: MemberStatus, diskMs: number, name: string): Judgement | null {
   const trouble = troubleOf(status, diskMs, name);
   if (trouble?.reason !== "disk-stalled") return null;
   return suspect("disk-stalled", `${trouble.evidence.join("; ")}; it stays primary while PostgreSQL works`);
 }
 
+/** The text for each kind of evidence that a disk keeps PostgreSQL from working. */
 const HINDRANCES = {
   test: "test logins and commits have been failing",
   waits: "a client's statement or login has been waiting",

@@ -1,6 +1,8 @@
 /**
- * What would happen if these members were lost now? It uses the decisions of a real failover: `chooseSuccessor` with a view in which
- * the lost members are silent and all others have pledged.
+ * Predicts what would happen if some members were lost now.
+ *
+ * The prediction uses the decisions of a real failover. It calls `chooseSuccessor` with a view in which the
+ * lost members are unresponsive, and all other standbys that can pledge have done so.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -23,27 +25,39 @@ export interface ExplainedLoss {
     | "no-primary"
     /** The primary is not affected, and commits continue. */
     | "goes-on"
-    /** The primary is not affected, but commits wait, or need fewer standbys. */
+    /**
+     * The primary is not affected, but its commits wait (`commits-wait`), or continue with fewer standbys
+     * (`commits-weaker`).
+     */
     | "commits-wait"
     | "commits-weaker"
     | "failover"
-    /** The epoch would end without a successor, or nothing would be done. */
+    /** The leader would hold: either it would not start a failover, or it would find no successor. */
     | "held";
-  /** The reason, if something prevents a failover. */
+  /**
+   * The reason why a failover is held, or why commits wait or need fewer standbys. Null if there is no such
+   * reason.
+   */
   readonly reason: Reason | null;
   readonly detail: string | null;
   readonly isMajorityLeft: boolean;
   readonly successorId: MemberId | null;
   readonly cohort: Cohort | null;
   readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
-  /** Times from the loss to the reaction, and to the next acknowledged commit. Null: it never happens automatically. */
+  /**
+   * The time from the loss to the fence. `writableAfterMs` is the time from the loss to the next acknowledged
+   * commit. Both are null if there would be no automatic failover.
+   */
   readonly detectionMs: number | null;
   readonly writableAfterMs: number | null;
-  /** Of the successor, and of the standbys that must acknowledge: those that have WAL left to replay, the slowest first. */
+  /**
+   * The WAL that the successor, and the standbys that must acknowledge its commits, still have to replay. The
+   * slowest member comes first, and members with nothing to replay are left out.
+   */
   readonly replay: readonly MemberReplay[];
-  /** Which acknowledged commits may be lost. Null: none. */
+  /** Describes which acknowledged commits may be lost. Null if none can be lost. */
   readonly loss: string | null;
-  /** If the failover is held: the member that an operator could have appointed by accepting a loss. */
+  /** If the failover is held, the member that an operator could have promoted by accepting data loss. */
   readonly offer: { readonly memberId: MemberId; readonly position: Position } | null;
 }
 
@@ -64,19 +78,28 @@ const NOTHING = {
   offer: null,
 } as const;
 
-/** From the fence to the first acknowledged commit, if nothing was measured here yet. */
+/**
+ * The assumed time from the fence to the first acknowledged commit, if no failover has been measured in this
+ * cluster yet.
+ */
 const USUAL_MS = 300;
-/** A busy standby always has a little WAL left. */
+/**
+ * A replay that takes less than this is not mentioned, because a busy standby always has a little WAL left to
+ * replay.
+ */
 export const REPLAY_TOLD_MS = 100;
 
-/** As the member of this snapshot sees it. */
+/**
+ * Predicts the effect of losing these members, from the point of view of the member that took the snapshot.
+ */
 export function explain(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
   return explainLoss(viewOf(snapshot), new Set(lostIds), snapshot.raft.leaderId);
 }
 
 /**
- * @param lost members whose hosts are lost at the same time. Empty: the present state.
- * @param leaderId the present leader; null: unknown.
+ * Predicts the effect of losing members.
+ * @param lostIds the members whose hosts are lost at the same time. If empty, the present state is explained.
+ * @param leaderId the present Raft leader, or null if it is unknown.
  */
 export function explainLoss(
   view: ClusterView,
@@ -95,7 +118,10 @@ export function explainLoss(
   return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
 }
 
-/** What keeps the leader from replacing the primary, whatever the standbys have. Null: nothing. */
+/**
+ * Returns what keeps the leader from replacing the primary, whatever WAL the standbys have. Returns null if
+ * nothing does.
+ */
 function whyNoFailover(
   view: ClusterView,
   reign: Reign,
@@ -115,13 +141,13 @@ function votersLeft(view: ClusterView, lost: ReadonlySet<MemberId>): readonly Me
   return view.voterIds.filter((id) => !lost.has(id) && (id === view.selfId || isHeard(view, id)));
 }
 
-/** How many voters would be left, and of how many. */
+/** Formats how many of the voters would remain, with their names. */
 function whoeverVotes(view: ClusterView, lost: ReadonlySet<MemberId>): string {
   const names = votersLeft(view, lost).map((id) => memberName(view.state, id));
   return `${names.length} of ${view.voterIds.length} voters left: ${names.join(", ") || "none"}`;
 }
 
-/** The primary stays. Whether its commits continue. */
+/** Predicts whether commits continue, for a loss that does not include the primary. */
 function explainCommits(
   view: ClusterView,
   reign: Reign,
@@ -162,10 +188,12 @@ function explainSuccession(
     return { outcome: "held", reason, detail, offer };
   }
   const { spec } = view.state;
-  // Nobody reacts before there is a new leader, which is elected within this time.
+  // If the Raft leader is lost or unknown, nothing happens until a new leader is elected, which takes up to
+  // this time.
   const electionMs = leaderId === null || lost.has(leaderId) ? electionMsOf(spec.timing) : 0;
   const detectionMs = detectionOf(view, reign, leaderId, electionMs);
-  // A lease is renewed all the time, so its end counts from the loss. A new leader counts from its election.
+  // A lease is renewed continually, so it expires one lease duration after the loss. A new leader counts that
+  // duration from its election.
   const endsMs = needsLease(view.state)
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
@@ -176,14 +204,18 @@ function explainSuccession(
     cohort: succession.cohort,
     passedOver: succession.passedOver,
     detectionMs,
-    // Replay goes on while the silence is waited out.
+    // The standbys replay WAL while the leader waits for the heartbeat timeout, so the two times overlap.
     writableAfterMs: Math.max(endsMs, replay[0]?.ms ?? 0) + usualMs(view.state.failovers ?? []),
     replay,
     loss: succession.loss,
   };
 }
 
-/** All replay at the same time. Commits wait for the k fastest standbys, and with `degrade` for none that is slow. */
+/**
+ * Returns the replays that the first commit after a promotion waits for, the slowest first. All standbys
+ * replay at the same time. The commit waits for the successor and for the k fastest standbys. With `degrade`
+ * it waits only for the successor, because slow standbys are dropped.
+ */
 export function awaitedReplay(
   view: ClusterView,
   successorId: MemberId,
@@ -200,7 +232,9 @@ export function awaitedReplay(
 }
 
 /**
- * From the loss to the fence. A new leader noticed the silence of the old one itself; for any other member it counts from its election.
+ * Returns the time from the loss to the fence. If the primary's member was also the Raft leader, the new
+ * leader counts the heartbeat timeout from its last contact with that member. For any other member, a new
+ * leader counts the timeout from its own election.
  */
 function detectionOf(view: ClusterView, reign: Reign, leaderId: MemberId | null, electionMs: number): number {
   const { suspectMs } = view.state.spec.timing;
@@ -208,7 +242,10 @@ function detectionOf(view: ClusterView, reign: Reign, leaderId: MemberId | null,
   return leaderId === reign.primaryId ? Math.max(electionMs, suspectMs) : electionMs + suspectMs;
 }
 
-/** The view after the loss was noticed, the epoch fenced, the lease over, and all remaining members have pledged. */
+/**
+ * Returns the view as it would be after the loss was noticed, the epoch was fenced, the lease has expired,
+ * and all remaining standbys that can pledge have done so.
+ */
 function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>): [ClusterView, Reign] {
   const fence = reign.fence ?? { reason: "member-lost", preferredId: null, fencedAtWallMs: view.nowWallMs };
   const ended: Reign = { ...reign, fence };
@@ -237,8 +274,8 @@ function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>
 }
 
 /**
- * The median duration of earlier failovers here, from the fence to the first acknowledged commit. Without switchovers, whose fence
- * comes when everything is ready.
+ * Returns the median time from the fence to the first acknowledged commit in this cluster's earlier
+ * failovers. Switchovers are left out, because their fence comes only when everything is ready.
  */
 export function usualMs(failovers: readonly FailoverRecord[]): number {
   const took = failovers

@@ -1,11 +1,14 @@
-/** What the test connections and test writes of the primary's member say. */
+/** Judges the primary by the test connections and test writes that its member makes. */
 import { renderDuration } from "../../base/duration.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { type Lost, lost } from "./judgement.ts";
 
-/** Null: nothing has failed for long. A test that waits for a lock has not failed (`postgres/status/lock-witness.ts`). */
+/**
+ * Returns the verdict that the primary is lost if test connections or test writes have been failing for too
+ * long, and otherwise null. A test that waits for a lock has not failed (`postgres/status/lock-witness.ts`).
+ */
 export function judgeChecks(view: ClusterView, { checks }: MemberStatus, name: string): Lost | null {
   if (checks === undefined) return null;
   const { connectionFailingMs, writeFailingMs, detail } = checks;

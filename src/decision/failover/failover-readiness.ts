@@ -1,3 +1,4 @@
+/** Checks whether the cluster could fail over automatically if its primary were lost now. */
 import type { MemberId } from "../../base/ids.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { type Cohort, memberName } from "../../cluster/state.ts";
@@ -6,13 +7,19 @@ import { REASONS } from "../reasons.ts";
 import { explain } from "./explain.ts";
 
 export interface FailoverReadiness {
-  /** If the primary's host were lost now, another member would take over by itself, and commits would go on there. */
+  /**
+   * True if, after a loss of the primary's host now, another member would take over automatically and could
+   * acknowledge commits.
+   */
   readonly isPossible: boolean;
-  /** Why not, as a sentence. Null: it is possible. */
+  /** A sentence on why that is not possible. Null if it is possible. */
   readonly reason: string | null;
 }
 
-/** By the decisions of a real failover. Null: there is no primary to lose, or no other member with PostgreSQL, so none is expected. */
+/**
+ * Predicts the loss of the primary with the decisions of a real failover. Returns null if no failover is
+ * expected, because there is no primary or no other member with PostgreSQL.
+ */
 export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness | null {
   const { state } = snapshot;
   const { reign } = state;
@@ -40,7 +47,10 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
   };
 }
 
-/** Whether a successor's commits would wait, because too few of its synchronous standbys run once these members are lost. */
+/**
+ * Checks whether a successor's commits would wait, because too few of its synchronous standbys would run
+ * after the loss of `lostIds`.
+ */
 export function lacksStandbys(
   snapshot: ClusterSnapshot,
   cohort: Cohort | null,

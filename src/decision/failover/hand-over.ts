@@ -1,4 +1,7 @@
-/** Begins a switchover of the leader's own, once the hook before-switchover on the primary's host has agreed, if there is one. */
+/**
+ * Starts a switchover that the leader itself carries out, such as a scheduled one or a step of a rolling
+ * restart. If the primary's host has a `before-switchover` hook, the hook must agree first.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { isSpare } from "../../cluster/failover/spare.ts";
@@ -7,7 +10,12 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 
-/** @param giveUp the decision if the hook refuses, with its message. */
+/**
+ * Returns the next decision towards the switchover: to run the hook, to wait for its answer, or to propose
+ * the switchover.
+ * @param giveUp makes the decision for the case that the hook refuses. It gets a message with the hook's
+ * reason.
+ */
 export function handOver(
   view: ClusterView,
   reign: Reign,

@@ -1,4 +1,7 @@
-/** Why a failover waits: the leader holds with these reasons, and `explain` shows the same. */
+/**
+ * The reasons for which a failover waits. The leader holds with these reasons, and `guacamole explain` shows
+ * the same ones.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
 import { type Hold, hold } from "../cluster-decision.ts";
@@ -6,7 +9,10 @@ import type { ClusterView } from "../cluster-view.ts";
 import type { Succession } from "./choose-successor.ts";
 import { crashLoop } from "./crash-loop.ts";
 
-/** The primary is lost, but there is no automatic failover: it is paused, or the primaries crash one after another. */
+/**
+ * Returns the hold that prevents an automatic failover although the primary is lost: automatic failover is
+ * paused, or primaries are crashing one after another. Returns null if the failover may start.
+ */
 export function withholdFailover(view: ClusterView): Hold | null {
   const pauses = view.state.pauses ?? [];
   if (pauses.length > 0) return hold("paused", pauses.map(({ reason }) => reason).join("; "));
@@ -15,7 +21,7 @@ export function withholdFailover(view: ClusterView): Hold | null {
   return hold("crash-loop", `${loop.count} primaries in a row`, loop.untilMs);
 }
 
-/** The epoch is fenced, and no member can be appointed yet. */
+/** Returns the hold for an epoch that is fenced, but for which no successor can be appointed yet. */
 export function awaitSuccessor(
   view: ClusterView,
   reign: Reign,

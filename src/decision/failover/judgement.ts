@@ -1,9 +1,12 @@
-/** What the leader thinks of its primary. */
+/** The leader's verdict on the primary: it is healthy, suspect, or lost. */
 import type { Reason } from "../reasons.ts";
 
 export type Judgement = { readonly kind: "healthy" } | Suspect | Lost;
 
-/** Not yet. Look again at `atMs`, or after a change. */
+/**
+ * The primary has a problem, but is not replaced yet. The leader judges it again at `atMs`, or after a
+ * change.
+ */
 export interface Suspect {
   readonly kind: "suspect";
   readonly reason: Reason;
@@ -11,26 +14,29 @@ export interface Suspect {
   readonly atMs: number | null;
 }
 
-/** The epoch must end. */
+/** The primary must be replaced, so its epoch must end. */
 export interface Lost {
   readonly kind: "lost";
   readonly reason: Reason;
-  /** The observations, one sentence each. */
+  /** What the leader has observed, one sentence for each observation. */
   readonly evidence: readonly string[];
-  /** How long the problem had lasted. */
+  /** How long the problem had lasted when the leader reached this verdict. */
   readonly detectionMs: number;
-  /** Its host is known to run, and a new PostgreSQL there would work. Absent: not known. */
+  /**
+   * Set if the primary's host is known to run, and a restarted PostgreSQL would work there. If absent, that
+   * is not known.
+   */
   readonly mayComeBack?: true;
 }
 
 export const HEALTHY: Judgement = { kind: "healthy" };
 
-/** The judgement of a problem that is not acted on yet. */
+/** Creates the verdict on a problem that the leader does not act on yet. */
 export function suspect(reason: Reason, detail: string | null = null, atMs: number | null = null): Judgement {
   return { kind: "suspect", reason, detail, atMs };
 }
 
-/** The judgement of a problem that ends the epoch. */
+/** Creates the verdict on a problem that ends the epoch. */
 export function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): Lost {
   return { kind: "lost", reason, evidence, detectionMs: Math.max(0, detectionMs) };
 }

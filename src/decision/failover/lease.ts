@@ -1,21 +1,32 @@
 /**
- * When a lease has ended for the leader (`roadmap/0002-failover.md`, *Asynchronous replication and the lease*).
+ * Computes when the leader may rely on the primary's lease having expired (`roadmap/0002-failover.md`,
+ * *Asynchronous replication and the lease*).
  *
- * The primary stamps its status with its own time. The leader returns the stamp after a quorum has confirmed, later than the stamp's
- * arrival, that it still leads. From the stamp on, the primary may run for `leaseMs` by its own clock. So every lease ends at most
- * `leaseMs` after its stamp arrived here.
+ * 1. The primary's supervisor stamps a status with the time of its own clock.
+ * 2. After the stamp has arrived, the leader has a Raft quorum confirm that it is still the leader.
+ * 3. The leader returns the stamp, and the primary may run for `leaseMs` from the stamp, by its own clock.
+ *
+ * So every lease expires at most `leaseMs` after its stamp arrived at the leader, and no two clocks are
+ * compared.
  */
 
-/** The largest difference between the speeds of two hosts' clocks. Quartz clocks are a thousand times better. */
+/**
+ * The largest assumed difference between the speeds of two hosts' clocks, as a fraction. Quartz clocks are a
+ * thousand times more accurate.
+ */
 const DRIFT = 0.02;
 
 /**
- * Until when a lease of this leader or an earlier one can last, by this leader's monotonic clock.
+ * Returns the time, by this leader's monotonic clock, until which a lease from this leader or from an earlier
+ * one can last.
  *
- * A former leader gave its last lease for a stamp that a quorum confirmed while it led, so before this leader was elected.
+ * An earlier leader granted its last lease for a stamp that a quorum confirmed during its term. So that stamp
+ * is older than this leader's election.
  *
- * @param grantedAtMs when the last returned stamp arrived; null: there was none yet.
- * @param longestMs the longest possible lease: the setting may have been reduced since.
+ * @param grantedAtMs a time by which the last stamp that this leader returned had arrived, or null if it has
+ * returned none.
+ * @param longestMs the longest lease that can have been granted. The setting may have been reduced since the
+ * grant.
  */
 export function leaseEndMs(leadingSinceMs: number, grantedAtMs: number | null, longestMs: number): number {
   return Math.max(leadingSinceMs, grantedAtMs ?? Number.NEGATIVE_INFINITY) + longestMs * (1 + DRIFT);

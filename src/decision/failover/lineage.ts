@@ -1,10 +1,13 @@
 /**
- * Whether a member's WAL belongs to the present history.
+ * Decides whether a member's WAL belongs to the history of the present primary.
  *
- * PostgreSQL's timelines form a tree. The primary's timeline grew out of others, and each was left at a known LSN. If a member's WAL
- * ends before the point where its timeline was left, it is only behind. If it goes beyond, the member has forked off. If a timeline
- * only has the same *number* as one of the primary's but was written in another epoch, the member can neither follow nor be rewound:
- * PostgreSQL's own tools would believe the number.
+ * PostgreSQL's timelines form a tree. The primary's timeline descends from others, and its history left each
+ * of them at a known LSN.
+ * - If a member's WAL ends before the point at which the primary's history left the member's timeline, the
+ *   member is only behind, and can follow.
+ * - If the WAL continues beyond that point, it has diverged, and the member must be rewound.
+ * - If a timeline has the same *number* as one of the primary's but was written in another epoch, the member
+ *   can neither follow nor be rewound. PostgreSQL's own tools would trust the number.
  */
 import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
@@ -12,33 +15,47 @@ import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.t
 import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
 import type { Lineage, Reign } from "../../cluster/state.ts";
 
+/** How a member's WAL relates to the primary's history. */
 export type Relation =
-  /** The member's WAL is a beginning of the primary's: it follows. */
+  /** The member's WAL is a prefix of the primary's, so the member can follow the primary. */
   | { readonly kind: "behind" }
-  /** The member's WAL continues after the point where the primary's history left its timeline: it is rewound to there. */
+  /**
+   * The member's WAL has diverged: it continues beyond `atLsn`, where the primary's history left `timeline`.
+   * The member is rewound to that point.
+   */
   | { readonly kind: "forked"; readonly timeline: TimelineId; readonly atLsn: Lsn }
-  /** A timeline has the same number as one of the primary's, but is another one: only a clone helps. */
+  /**
+   * The member's WAL is of another history, for example on a different timeline with the same number as one
+   * of the primary's. Only a clone helps.
+   */
   | { readonly kind: "alien"; readonly detail: string }
-  /** The primary's timeline is not recorded yet. */
+  /** The primary's timeline is not recorded in the cluster state yet. */
   | { readonly kind: "unknown" };
 
-/** What a member knows of its own WAL. `replayedLsn`: only replayed WAL counts, the rest can be received again. */
+/**
+ * What a member knows of its own WAL. Only the WAL up to `replayedLsn` matters, because WAL that is not
+ * replayed yet can be received again.
+ */
 export interface OwnWal {
   readonly timeline: TimelineId;
   readonly replayedLsn: Lsn;
   readonly promises: Pick<FencingState, "timelines" | "walEpoch">;
 }
 
-/** Compares a member's WAL with the history of an epoch. The result says what the member can do with its data. */
+/**
+ * Compares a member's WAL with the history of an epoch. The result shows whether the member can follow, must
+ * be rewound, or must be cloned.
+ */
 export function relate(own: OwnWal, reign: Reign): Relation {
   const conflict = findConflict(own, reign);
   if (conflict !== null) return { kind: "alien", detail: conflict };
   const { lineage } = reign;
   if (lineage === null) {
-    // The WAL is of this epoch: the member followed the primary through its promotion.
+    // The member's WAL is of this epoch, so the member has followed the primary through its promotion.
     if (epochOfTimeline(own.promises, own.timeline) === reign.epoch) return { kind: "behind" };
-    // Before the promotion is recorded, a member can follow only if it is on the same timeline as the appointed one, and not further.
-    // In the first epoch no other member has data.
+    // Until the promotion is recorded, a member can follow only if it is on the same timeline as the
+    // appointed member, and not ahead of it. The first epoch has no such position, but no other member has
+    // data then.
     const start = reign.appointedAt;
     const isNoFurther = start !== null && own.timeline === start.timeline && own.replayedLsn <= start.lsn;
     return isNoFurther ? { kind: "behind" } : { kind: "unknown" };
@@ -47,8 +64,8 @@ export function relate(own: OwnWal, reign: Reign): Relation {
 }
 
 /**
- * The same for a server that has not replayed enough to accept connections: both its data files and the timeline that it replays along
- * must belong to the epoch's history.
+ * Does what `relate` does, for a server that has not replayed enough WAL to accept connections. Both the
+ * state of its data files and the timeline towards which it replays must belong to the epoch's history.
  */
 export function relateRecovery(
   { consistentAt, newestTimeline }: Recovery,
@@ -60,7 +77,10 @@ export function relateRecovery(
   return files.kind === "behind" ? relate({ ...own, timeline: newestTimeline }, reign) : files;
 }
 
-/** Where the epoch's history leaves a timeline, or is about to with the promotion. Null: it does not leave that one. */
+/**
+ * Returns the position at which the epoch's history leaves `timeline`, or will leave it with the promotion.
+ * Returns null if the history does not leave that timeline.
+ */
 export function forkOf({ lineage, appointedAt }: Reign, timeline: TimelineId): Position | null {
   if (lineage === null) return appointedAt?.timeline === timeline ? appointedAt : null;
   const left = lineage.ancestors.find((each) => each.timeline === timeline);
@@ -73,7 +93,8 @@ function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {
   if (ancestor !== undefined) {
     if (own.replayedLsn > ancestor.endLsn)
       return { kind: "forked", timeline: ancestor.timeline, atLsn: ancestor.endLsn };
-    // `pg_rewind` does not notice this.
+    // A later timeline of the primary's history may end before the member's position, and so before that
+    // timeline began. `pg_rewind` does not notice this case.
     const sooner = lineage.ancestors.slice(at).find(({ endLsn }) => endLsn < own.replayedLsn);
     if (sooner === undefined) return { kind: "behind" };
     return {
@@ -88,10 +109,12 @@ function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {
 }
 
 /**
- * Whether a server can have followed into this epoch while its member was away, although the member's record does not contain the
- * epoch's timeline. That is so if the record ends with the previous epoch, and that epoch wrote the parent timeline. Then nobody was
- * appointed in between, and only one timeline continues from there. (With more epochs in between, the server may have followed one that
- * was abandoned.)
+ * Checks whether a server may have followed the primary into this epoch while its member process was away,
+ * although the member has not recorded the epoch's timeline.
+ *
+ * That is possible if the member's record ends with the previous epoch, and that epoch wrote the parent
+ * timeline. No other primary was then appointed in between, so only one timeline continues from the parent.
+ * With more epochs in between, the server may have followed a timeline that was abandoned.
  */
 export function mayHaveFollowedAlone(own: OwnWal, reign: Reign): boolean {
   const parent = reign.lineage?.ancestors.at(-1);
@@ -102,7 +125,10 @@ export function mayHaveFollowedAlone(own: OwnWal, reign: Reign): boolean {
   return isOfReignBefore && findConflict({ ...own, timeline: parent.timeline }, reign) === null;
 }
 
-/** The first timeline number that the two histories use for different timelines, as a sentence. Null: there is none. */
+/**
+ * Finds the first timeline number that the member's history and the primary's use for different timelines.
+ * Returns a sentence about it, or null if there is no such number.
+ */
 function findConflict(own: OwnWal, reign: Reign): string | null {
   const theirs = { timelines: reign.timelines, walEpoch: reign.epoch };
   for (const timeline of historyOf(reign).filter((number) => number <= own.timeline)) {
@@ -114,7 +140,10 @@ function findConflict(own: OwnWal, reign: Reign): string | null {
   return null;
 }
 
-/** An epoch that went on through a recovery has several numbers, and one writer. */
+/**
+ * Returns the present number of the epoch that wrote `timeline`. If a primary kept running through a recovery
+ * of the Raft group, its epoch has several numbers but only one writer.
+ */
 function presentNumber({ renumbered = [] }: Reign, timeline: TimelineId, epoch: Epoch): Epoch {
   return renumbered.reduce(
     (number, each) => (number === each.from && timeline <= each.timeline ? each.to : number),
@@ -122,7 +151,7 @@ function presentNumber({ renumbered = [] }: Reign, timeline: TimelineId, epoch: 
   );
 }
 
-/** The numbers of all known timelines in the epoch's history. */
+/** Returns the numbers of all known timelines in the epoch's history. */
 function historyOf({ lineage, timelines, appointedAt }: Reign): readonly TimelineId[] {
   if (lineage !== null) return [...lineage.ancestors.map(({ timeline }) => timeline), lineage.timeline];
   const listed = timelines.map(({ timeline }) => timeline);
@@ -130,9 +159,12 @@ function historyOf({ lineage, timelines, appointedAt }: Reign): readonly Timelin
 }
 
 /**
- * Whether a standby was promoted in this epoch before it crashed: its timeline is newer than the one on which it was appointed. An
- * epoch has one timeline, so it is not promoted again. A server that is being promoted shows its new timeline before it leaves
- * recovery, and has not crashed.
+ * Checks whether a standby was already promoted in this epoch and then crashed, which shows in a timeline
+ * that is newer than the one on which it was appointed. An epoch has only one timeline, so the standby is not
+ * promoted again.
+ *
+ * A server that is being promoted also shows its new timeline before it leaves recovery, but it has not
+ * crashed.
  */
 export function hasReignedBefore(
   postgres: Pick<StandbyStatus, "timeline" | "isPromoting">,
@@ -143,7 +175,10 @@ export function hasReignedBefore(
   return postgres.isPromoting !== true && walEpoch === reign.epoch && postgres.timeline > appointedOn;
 }
 
-/** Whether an operator began this epoch with restored data: it counts as WAL of this epoch, any other is of an earlier one. */
+/**
+ * Checks whether an operator began this epoch with restored data. The last timeline of restored data is
+ * recorded as written in this epoch, whereas any other appointed member has WAL of an earlier epoch.
+ */
 export function beganWithRestored({ epoch, appointedAt, timelines }: Reign): boolean {
   return appointedAt !== null && listedEpoch(timelines, appointedAt.timeline) === epoch;
 }

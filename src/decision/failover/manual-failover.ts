@@ -1,4 +1,4 @@
-/** Decides on an operator's request to replace the primary without a loss. */
+/** Decides on an operator's request for a failover that does not accept data loss. */
 import type { MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
@@ -11,11 +11,14 @@ import { isHeard, postgresAddress } from "../cluster-view.ts";
 import { chooseTarget } from "./choose-target.ts";
 
 type Objection =
-  /** The primary is not replaced for a member that could not be promoted. */
+  /** The named member could not be promoted, so the primary is not replaced. */
   | { readonly kind: "unsuitable"; readonly why: string }
   | { readonly kind: "primary-still-runs"; readonly streaming: readonly Member[] };
 
-/** The command that ends the primary's epoch, unless that would be unsafe or useless. */
+/**
+ * Returns the fence that ends the primary's epoch, or an objection if the failover would be unsafe or
+ * useless.
+ */
 export function manualFailover(
   snapshot: ClusterSnapshot,
   reign: Reign,
@@ -32,7 +35,7 @@ export function manualFailover(
     reason: "operator",
     preferredId: preferred?.id ?? null,
     evidence: [],
-    // A primary that works takes writes until the fence.
+    // A working primary accepts writes until the fence, so there is no downtime before it.
     detectionMs: writability(snapshot).isWritable
       ? 0
       : downForMs(snapshot.observations.get(reign.primaryId), snapshot.nowMs),
@@ -40,9 +43,12 @@ export function manualFailover(
 }
 
 /**
- * A primary that acknowledges commits alone stops when its member learns of the failover, or when its lease ends. If
- * standbys still stream from it although it is silent, neither happens. A failover would end these streams, and with
- * them the only sign that there are two primaries.
+ * Returns the standbys that still stream from a primary which acknowledges commits under a lease, and whose
+ * member does not respond.
+ *
+ * Such a primary stops when its member learns of the failover, or when its lease expires. If standbys still
+ * stream from it although its member does not respond, neither is happening. A failover would end these
+ * streams, and with them the only evidence that there are two primaries.
  */
 function streamingFromSilent(
   snapshot: ClusterSnapshot,

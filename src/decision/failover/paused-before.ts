@@ -1,4 +1,7 @@
-/** For the history: when the pause of writes at a change of the primary begins and ends, as the leader sees it. */
+/**
+ * Measures, for the failover history, when the downtime of a change of primary starts and ends, as the leader
+ * sees it.
+ */
 
 import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { downForMs } from "../../cluster/failover/write-pause.ts";
@@ -8,10 +11,13 @@ import { isWritable } from "../../cluster/status/writable.ts";
 import type { ClusterView, WritableSeen } from "../cluster-view.ts";
 import type { Lost } from "./judgement.ts";
 
-/** Members of this feature level report `downMs`. */
+/** Members report `downMs` from this feature level on. */
 const TELLS_DOWN_LEVEL = 6;
 
-/** From the end of the primary's service until now. Null: nobody who is still there has seen that end. */
+/**
+ * Returns the time from when the primary stopped serving clients until now. Returns null if no remaining
+ * member has seen when it stopped.
+ */
 export function pausedBeforeMs(
   view: ClusterView,
   reign: Reign,
@@ -21,7 +27,8 @@ export function pausedBeforeMs(
   if (primary === undefined) return null;
   const downMs = downForMs(primary, view.nowMs);
   if (reason !== "member-lost" && reason !== "member-gone") {
-    // Its member has started since it last served. One of an older release never tells.
+    // The primary's member process has restarted since the primary last served clients, so it has not seen
+    // the stop. A member of an older release never reports `downMs`, so its absence means nothing there.
     const isUnseen =
       downMs === null && isAway(primary.status) && (primary.status.featureLevel ?? 0) >= TELLS_DOWN_LEVEL;
     return isUnseen ? null : Math.round(Math.max(downMs ?? 0, detectionMs));
@@ -29,19 +36,26 @@ export function pausedBeforeMs(
   const { timing } = view.state.spec;
   const electionMs = electionMsOf(timing);
   const silentMs = view.nowMs - primary.heardAtMs;
-  // PostgreSQL may have outlived its member by days. Standbys notice the end of a stream within `suspectMs`.
+  // PostgreSQL may have outlived its member process by days, so the end of its streams matters too. Standbys
+  // notice that end within `suspectMs`.
   const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
   const sinceMs = Math.min(silentMs, unstreamedMs);
-  // The judgement counts from this leader's election. Before that election nobody has looked, and the primary may have served.
+  // `detectionMs` may count only from this leader's election. If the primary has been unresponsive for longer
+  // than that and an election together, nobody has checked it in the earlier time, and it may have served
+  // clients then.
   if (downMs === null && sinceMs > detectionMs + electionMs) return null;
   return Math.round(Math.max(downMs ?? 0, Math.min(sinceMs, detectionMs + electionMs)));
 }
 
+/** Checks whether the member's PostgreSQL is known not to run as a primary. */
 function isAway({ postgres: { kind } }: MemberStatus): boolean {
   return kind !== "primary" && kind !== "unknown" && kind !== "unresponsive";
 }
 
-/** The end of the pause is noted at once: its entry in the log waits behind more urgent ones. */
+/**
+ * Records in memory when the leader first saw the present epoch accept writes, which ends the downtime. The
+ * time is taken at once, because the Raft log entry for it waits behind more urgent entries.
+ */
 export function seeWritable(
   before: WritableSeen | null,
   { state, observations }: Pick<ClusterView, "state" | "observations">,

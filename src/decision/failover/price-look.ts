@@ -1,4 +1,8 @@
-/** The leader's look at the facts of a price, for changes that nobody watches and for the history. No other decision waits for it. */
+/**
+ * Gives the leader's decisions the results of its *impact checks*, which ask the servers for their unlogged
+ * tables, sessions and slots. Unattended switchovers and the failover history need these facts. No other
+ * decision waits for a check.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
@@ -7,37 +11,47 @@ import type { Reign } from "../../cluster/state.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { priceOf } from "./price-of.ts";
 
-/** No switchover begins on older facts. */
+/** An unattended switchover does not start on facts that are older than this. */
 export const FRESH_MS = 10_000;
 
-/** Null: there was no look with this key for so long. */
+/**
+ * Returns the facts from the last impact check with this key, or null if there was no such check within
+ * `ageMsMax`.
+ */
 export function lookedFacts(view: ClusterView, key: string, ageMsMax = FRESH_MS): PriceFacts | null {
   const look = view.priceLooks?.find((each) => each.key === key);
   return look !== undefined && view.nowMs - look.atMs < ageMsMax ? look.facts : null;
 }
 
-/** The key of the look before the primary's turn in a rolling restart. */
+/** Returns the key of the impact check that comes before the primary's step in a rolling restart. */
 export function restartKey({ state }: ClusterView): string {
   return `restart ${state.restart?.operationId} ${state.reign?.epoch}`;
 }
 
-/** A member of an older release may come to lead, and then hands over whatever that costs. */
+/**
+ * Checks whether a member of a release below feature level 7 may become the Raft leader. Such a leader
+ * restarts the primary by switchover, whatever that loses.
+ */
 export function mayOlderLead({ state, observations }: ClusterView): boolean {
   const isOlder = (id: MemberId) => (observations.get(id)?.status.featureLevel ?? 0) < 7;
   return state.featureLevel < 7 && state.members.some(({ id }) => isOlder(id));
 }
 
-/** Whether a restart can avoid the losses of a switchover by staying in place. A primary of an older release does not report whether it would refuse. */
+/**
+ * Checks whether a restart can avoid the losses of a switchover by restarting the primary in place. A primary
+ * of an older release does not report whether it would refuse a restart in place.
+ */
 export function canStayInPlace(view: ClusterView, { primaryId, cohort }: Reign): boolean {
   if (mayOlderLead(view)) return false;
   return cohort.k === 0 || view.observations.get(primaryId)?.status.mayStartAlone !== true;
 }
 
 /**
- * The one rule for a switchover that nobody has asked for: it loses no row and no slot, and that is known.
+ * Applies the one rule for a switchover that nobody has asked for: it must be known to lose no unlogged row
+ * and no replication slot.
  *
- * @param mustKnow false: only known losses count.
- * @returns sentences on its losses. Empty: it may begin.
+ * @param mustKnow if false, only known losses count, and facts that could not be looked up are ignored.
+ * @returns one sentence for each kind of loss. If the list is empty, the switchover may start.
  */
 export function lossesOfSwitchover(
   view: ClusterView,
@@ -46,6 +60,7 @@ export function lossesOfSwitchover(
   mustKnow: boolean,
 ): readonly string[] {
   const price = priceOf(view, { kind: "switchover", toId }, facts);
-  // A primary of an older release does not list its slots on request, but reports the logical ones.
+  // The slots always count as known. A primary of an older release does not list its slots on request, but
+  // its status has the logical ones.
   return [...wordLosses(price), ...(mustKnow ? wordUnknown({ ...price, areSlotsKnown: true }) : [])];
 }

@@ -1,4 +1,7 @@
-/** The price of every planned change: what it empties, whom it puts out, which slots it loses, and how long writes stop. */
+/**
+ * Computes the impact of a planned change: which unlogged tables it empties, which sessions it disconnects,
+ * which replication slots it loses, and how long writes stop.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { LIST_USERS, UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
@@ -21,20 +24,29 @@ import { awaitedReplay, explainLoss, REPLAY_TOLD_MS, usualMs } from "./explain.t
 
 export interface PlannedChange {
   readonly kind: ChangeKind;
-  /** Of a switchover: the next primary; absent: whichever can take over. Of a takeover: the member with the server. */
+  /**
+   * For a switchover, the next primary. If absent, any member that can take over may be chosen. For an
+   * adoption (`takeover`), the member that has the running server.
+   */
   readonly toId?: MemberId;
-  /** The standbys that stop as well, one at a time. */
+  /** The standbys that are stopped as well, one at a time. */
   readonly standbyIds?: readonly MemberId[];
-  /** Those standbys leave the cluster. */
+  /** Set if the members in `standbyIds` are removed from the cluster. */
   readonly isRemoval?: true;
 }
 
-/** Every server starts as a standby, which empties unlogged tables. Only a restart in place starts one as primary. */
+/**
+ * Checks whether the change empties unlogged tables. Every server starts as a standby, which empties them.
+ * Only a restart in place starts a server as a primary.
+ */
 function empties({ kind }: PlannedChange): boolean {
   return kind !== "standbys" && kind !== "in-place";
 }
 
-/** A fact that is missing makes its part of the price unknown. With `NO_FACTS` the price has what the members report anyway. */
+/**
+ * Computes the impact of a change. If a fact is missing, the part of the impact that depends on it is
+ * unknown. With `NO_FACTS` the impact has only what the members' statuses show anyway.
+ */
 export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFacts): Price {
   const primaryId = primaryOf(view, change);
   const emptied = emptiedBy(change, facts);
@@ -60,12 +72,15 @@ export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFa
   };
 }
 
-/** Asks the servers, all at once. It never rejects, and ends within the deadlines of the two calls. */
+/**
+ * Asks the servers, all in parallel, for their unlogged tables, sessions and slots. It never rejects, and
+ * finishes within the deadlines of the two host calls.
+ */
 export async function gatherFacts(ask: Ask, view: ClusterView, change: PlannedChange): Promise<PriceFacts> {
   const serverOf = (id: MemberId) =>
     isUnreachable(view, id) ? undefined : view.observations.get(id)?.status.postgres;
   const open = dataMembers(view.state).filter(({ id }) => isOpen(serverOf(id)));
-  // A standby knows the tables too, from its catalogs.
+  // If there is no primary to ask, a standby can list the unlogged tables from its catalogs.
   const source = open.find(({ id }) => serverOf(id)?.kind === "primary") ?? open[0];
   const asked = stoppedBy(view, change).filter((id) => isOpen(serverOf(id)));
   const [unlogged, users] = await Promise.all([
@@ -82,7 +97,7 @@ function primaryOf({ state }: ClusterView, { kind, toId }: PlannedChange): Membe
   return kind === "takeover" ? toId : state.reign?.primaryId;
 }
 
-/** The members whose running servers stop. */
+/** Returns the members whose running PostgreSQL the change stops. */
 function stoppedBy(view: ClusterView, change: PlannedChange): readonly MemberId[] {
   const { kind, standbyIds = [] } = change;
   const primaryId = kind === "standbys" ? undefined : primaryOf(view, change);
@@ -94,7 +109,7 @@ function stoppedBy(view: ClusterView, change: PlannedChange): readonly MemberId[
   return primaryId === undefined ? running : [primaryId, ...running];
 }
 
-/** The risks of the member that is the primary afterwards. */
+/** Returns one sentence for each risk of the member that is the primary after the change. */
 function risksBy(view: ClusterView, change: PlannedChange): string[] {
   const { kind, standbyIds, isRemoval } = change;
   const { reign } = view.state;
@@ -119,6 +134,9 @@ function emptiedBy(change: PlannedChange, { unlogged }: PriceFacts): Price["empt
   return { count: filled, first: first.slice(0, filled), unreadDatabases };
 }
 
+/**
+ * Returns the number of the poolers' clients and what the change does to them, or null if there is no pooler.
+ */
 function pooledOf({ state, observations }: ClusterView, { kind }: PlannedChange): Price["pooled"] {
   const poolers = [...observations.values()].flatMap(({ status }) => status.pooler ?? []);
   if (poolers.length === 0) return null;
@@ -127,14 +145,17 @@ function pooledOf({ state, observations }: ClusterView, { kind }: PlannedChange)
   const fate = isMixed ? "by-role" : mode === "transaction" ? "held" : "cut";
   return {
     clients: poolers.reduce((sum, { clients }) => sum + clients, 0),
-    // A pooler leads only to its own site.
+    // A pooler connects only to its own site, so a site switchover disconnects its clients.
     fate: kind === "handover" ? "cut" : fate,
   };
 }
 
 // ---- slots ------------------------------------------------------------------------------------------------------------
 
-/** Whether a consumer of logical replication could go on if this standby became primary. */
+/**
+ * Checks whether the standby has a complete copy of the logical slot, so that the slot's consumer could
+ * continue if the standby became primary.
+ */
 export function keepsSlot(
   view: Pick<ClusterView, "selfId" | "observations">,
   id: MemberId,
@@ -144,7 +165,10 @@ export function keepsSlot(
   return copies.some(({ name, isKept }) => name === slot && isKept);
 }
 
-/** This site's logical slots of which the other site has a complete copy. Null: it copies none, or is not heard. */
+/**
+ * Returns this site's logical slots of which the other site has a complete copy. Returns null if the other
+ * site copies no slots, or if no reachable member has a report from it.
+ */
 export function copiesElsewhere(
   view: Pick<ClusterView, "state" | "selfId" | "observations">,
 ): readonly string[] | null {
@@ -160,18 +184,19 @@ function slotsLostBy(
   { users }: PriceFacts,
 ): Price["slots"] {
   const { state } = view;
-  // The data directory stays, with its slots.
+  // An adoption keeps the data directory, and with it the slots.
   if (change.kind === "takeover") return [];
   const status = view.observations.get(primaryId)?.status;
   const reported = (status?.logical?.slots ?? []).filter(({ isLost }) => !isLost);
   const all = users[primaryId]?.slots ?? reported.map(({ name }) => ({ name, isLogical: true }));
   const nextIds = change.kind === "switchover" ? successorsOf(view, change) : [];
-  // A handover waits for the copies, or is refused.
+  // A site switchover waits until the other site has copies of the logical slots, or else it is refused.
   const isCarrying =
     change.kind === "handover" && copiesElsewhere(view) !== null && status?.logical?.problem === undefined;
   return all.flatMap(({ name, isLogical }): Price["slots"] => {
     const lost = [{ name, isLogical, lostOn: [] }];
-    // The spec's slots are on every member of this site.
+    // A physical slot that the spec declares exists on every member of this site, so only a site switchover
+    // loses it.
     if (!isLogical) return change.kind !== "handover" && declaredSlots(state.spec).includes(name) ? [] : lost;
     if (change.kind === "upgrade") return (status?.postgresMajor ?? 0) >= KEEPS_REPLICATION_FROM ? [] : lost;
     if (isCarrying && reported.some((slot) => slot.name === name && slot.isKept)) return [];
@@ -180,7 +205,10 @@ function slotsLostBy(
   });
 }
 
-/** Those that could take over now; if none could, those that may later. */
+/**
+ * Returns the possible next primaries: the named target, or else the members that could take over now. If no
+ * member could, returns the members that may be able to later.
+ */
 function successorsOf(view: ClusterView, { toId }: PlannedChange): readonly MemberId[] {
   const { state } = view;
   const { reign } = state;
@@ -199,6 +227,7 @@ function successorsOf(view: ClusterView, { toId }: PlannedChange): readonly Memb
 const NONE: Pause = { ms: 0, basis: "none", replay: null };
 const UNKNOWN: Pause = { ms: null, basis: "unknown", replay: null };
 
+/** Returns how long the change stops writes. */
 function pauseBy(view: ClusterView, change: PlannedChange): Pause {
   const { reign } = view.state;
   if (reign !== null && change.isRemoval) return removalPause(view, reign, change);
@@ -208,7 +237,11 @@ function pauseBy(view: ClusterView, change: PlannedChange): Pause {
   return change.kind === "switchover" && reign !== null ? switchoverPause(view, reign, change) : UNKNOWN;
 }
 
-/** A standby that is removed stops only once commits do without it. k is reduced only if too few standbys remain at all (`releaseStep`). */
+/**
+ * Returns the downtime of removing standbys. A removal adds none, because a standby is stopped only once
+ * commits do not need it. If commits are already waiting, the removal ends that wait only by reducing k,
+ * which happens only if too few standbys remain at all (`releaseStep`).
+ */
 function removalPause(view: ClusterView, reign: Reign, { standbyIds = [] }: PlannedChange): Pause {
   const { reason, isMajorityLeft } = explainLoss(view, new Set(), null);
   if (standbyIds.length === 0 || reason !== "quorum-lost") return NONE;
@@ -227,7 +260,7 @@ function switchoverPause(view: ClusterView, reign: Reign, change: PlannedChange)
   const nextId = targetOf(view, reign, change);
   const cohort = { ...reign.cohort, standbyIds: reign.cohort.standbyIds.filter((id) => id !== nextId) };
   const [slowest] = nextId === undefined ? [] : awaitedReplay(view, nextId, cohort);
-  // A major upgrade is recorded as a switchover to the same member.
+  // A major upgrade is recorded as a switchover to the same member, and its downtime must not count.
   const measuredMs = failovers
     .filter(({ kind, from, to }) => kind === "switchover" && from !== to)
     .map((record) => pauseOf(failovers, record))

@@ -1,28 +1,31 @@
-/** The finished changes of the primary with their results, for hooks. */
+/** Lists the finished switchovers and failovers with their results, for the hooks that run after them. */
 import type { Epoch } from "../../base/ids.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { OperationLine } from "../../cluster/history/operation-lines.ts";
 import { type ClusterState, type FailoverRecord, memberName, type Operation } from "../../cluster/state.ts";
 
 export interface PrimaryChange {
-  /** Permanent id of the change. */
+  /** An id of the change that stays the same for good. */
   readonly key: string;
   readonly hook: "after-switchover" | "after-failover";
   readonly from: string;
-  /** The intended new primary, or the real one. */
+  /** The name of the member that a switchover was meant to promote, or that a failover promoted. */
   readonly to: string;
-  /** The primary afterwards. `from` if the change failed. */
+  /** The name of the primary after the change. It equals `from` if the primary did not change. */
   readonly primary: string;
-  /** The epoch that followed, or that continues. */
+  /** The epoch that followed the change, or that continues if the primary did not change. */
   readonly epoch: Epoch;
   readonly result: "succeeded" | "failed";
-  /** A reason, or the last line in the operation's log. */
+  /** The reason for a failover, or the last line in the log of a switchover's operation. */
   readonly detail: string | OperationLine;
-  /** The end of the change, by the leader's wall clock. */
+  /** When the change finished, by the leader's wall clock. */
   readonly atMs: number;
 }
 
-/** All remembered changes, switchovers first, each kind in order. Failed switchovers are included. */
+/**
+ * Returns all finished changes that the cluster state still has, including failed switchovers. Switchovers
+ * come first, and each kind is in chronological order.
+ */
 export function primaryChanges(state: ClusterState): readonly PrimaryChange[] {
   const switchovers = state.operations.flatMap((operation) => overSwitchover(state, operation));
   return [...switchovers, ...(state.failovers ?? []).flatMap(overFailover)];
@@ -50,7 +53,10 @@ function overSwitchover(state: ClusterState, operation: Operation): readonly Pri
   ];
 }
 
-/** A failover is finished once its primary accepts writes. If that one failed earlier, another failover follows. */
+/**
+ * Returns the failover as a list of one change if it is finished, which it is once its new primary accepts
+ * writes. If that primary failed before then, another failover follows.
+ */
 function overFailover(record: FailoverRecord): readonly PrimaryChange[] {
   const { number, kind, from, to, nextEpoch, reason, atMs, phases, loss } = record;
   if (kind === "switchover" || to === null || nextEpoch === null || !hasPhase(record, "writable")) return [];

@@ -1,31 +1,39 @@
 /**
- * Counting pledges: the core of the failover (`roadmap/0002-failover.md`).
+ * Counts pledges, which is the core of a failover (`roadmap/0002-failover.md`).
  *
- * A commit is acknowledged once k of the standbys S have flushed it. If fewer than k standbys are left without a pledge, nothing more
- * can be acknowledged. And then the pledged standbys overlap with every set of k that has acknowledged a commit, so one of them has it.
- * Both need |S| − k + 1 pledges. While the cohort changes, both rules count. Rules of earlier epochs count until the present cohort has
- * their commits.
+ * Under a rule `ANY k (S)`, a commit is acknowledged once k of the synchronous standbys S have flushed it.
+ * After |S| − k + 1 of them have pledged, two things hold:
+ * 1. Fewer than k standbys can still receive WAL, so the old primary gets no further commit acknowledged.
+ * 2. The pledged standbys overlap with every set of k standbys that has acknowledged a commit, so one of them
+ *    has that commit.
  *
- * Under a lease (k = 0 by choice) there are no standbys to stop: such a rule ends with the lease, or with the primary.
+ * While the synchronous standbys are changing, both the old and the new rule must be satisfied. The rules of
+ * earlier epochs apply as well, until the present synchronous standbys have the commits that were
+ * acknowledged under them.
+ *
+ * Under a lease, k is 0 by choice, and there are no standbys to stop. Such a rule is satisfied when the lease
+ * has expired or the primary has stopped.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { refusesStaleReads } from "../../cluster/spec/spec.ts";
 import { type ClusterState, type Cohort, type Reign, rulesOf } from "../../cluster/state.ts";
 
 /**
- * How many standbys of a cohort must have pledged. Null: no number is enough. With k = 0 the primary acknowledges alone, and only its
- * own stop ends that (or the end of its lease).
+ * Returns how many of the synchronous standbys must have pledged. Returns null if k is 0, because no number
+ * is enough then: the primary acknowledges commits by itself until it stops or its lease expires.
  */
 export function pledgesNeeded(cohort: Cohort): number | null {
   return cohort.k === 0 ? null : cohort.standbyIds.length - cohort.k + 1;
 }
 
 /**
- * Whether the pledges are enough, under every rule in force, to end the epoch and to find its commits.
+ * Checks whether the pledges suffice, under every rule that applies, to end the epoch and to find all its
+ * acknowledged commits.
  *
- * @param isLeaseOver no lease can last any more, or the primary itself has stopped and pledged. It matters only for rules with a lease.
- * @param hasBeginning a pledged member has everything that the epoch started with. That includes all commits of earlier epochs, which
- *   were ended before this one began.
+ * @param isLeaseOver true if no lease can still be valid, or if the primary itself has stopped and pledged.
+ * It matters only for rules with a lease.
+ * @param hasBeginning true if a pledged member has all WAL that the epoch started with. That WAL includes all
+ * commits of earlier epochs, because they ended before this one began.
  */
 export function areEnoughPledged(
   reign: Reign,
@@ -33,7 +41,8 @@ export function areEnoughPledged(
   isLeaseOver = false,
   hasBeginning = false,
 ): boolean {
-  // Commits that an earlier epoch acknowledged under a lease were not promised to survive, and that lease has ended.
+  // An inherited rule with a lease is skipped. Commits that were acknowledged under it were not promised to
+  // survive, and its lease has expired.
   const inherited = reign.inheritedRules.filter(
     ({ isLeased, isOfBefore }) => isLeased !== true && !(hasBeginning && isOfBefore === true),
   );
@@ -44,17 +53,25 @@ export function areEnoughPledged(
   });
 }
 
-/** Whether the primary may acknowledge alone, and so needs a lease. */
+/**
+ * Checks whether the epoch's settled or pending rule lets the primary acknowledge commits without standbys,
+ * under a lease.
+ */
 export function isLeasedReign(reign: Reign): boolean {
   return ownRules(reign).some(({ isLeased }) => isLeased === true);
 }
 
-/** Whether the primary needs a lease: for its commits, or because stale reads are refused. */
+/**
+ * Checks whether the primary needs a lease, either to acknowledge commits or because stale reads are refused.
+ */
 export function needsLease({ spec, reign }: Pick<ClusterState, "spec" | "reign">): boolean {
   return reign !== null && (isLeasedReign(reign) || refusesStaleReads(spec));
 }
 
-/** Whether commits were acknowledged under a lease, in this epoch or an earlier one, that no other member must have. */
+/**
+ * Checks whether commits may have been acknowledged under a lease, in this epoch or an earlier one, so that
+ * no standby is certain to have them.
+ */
 export function mayLackCommits(reign: Reign): boolean {
   return rulesOf(reign).some(({ isLeased }) => isLeased === true);
 }

@@ -1,21 +1,31 @@
 /**
- * Members that a failover waits for although it could end without them: they are heard, their PostgreSQL is on its way to a pledge, and
- * they may have commits that no pledged member has.
+ * Computes how long a failover waits for members that are still recovering, although it could finish without
+ * them. A member is waited for if it responds, its PostgreSQL is about to pledge, and it may have commits
+ * that no pledged member has.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { type Reign, rulesOf } from "../../cluster/state.ts";
 import { type ClusterView, isHeard } from "../cluster-view.ts";
 
-/** A standby that was rewound cannot finish its recovery without a primary, and looks like any other. */
+/**
+ * The longest wait for the standbys' recovery. A limit is needed because a rewound standby cannot finish its
+ * recovery without a primary, and cannot be distinguished from any other recovering standby.
+ */
 export const STANDBY_RECOVERY_MS_MAX = 60_000;
-/** How long a server may take to begin its recovery. Not `restartMsMax`, which is about crashes, and may be 0. */
+/**
+ * How long a standby may take to start its recovery. `restartMsMax` is not used for this, because it is about
+ * crashes and may be 0.
+ */
 export const STANDBY_START_MS_MAX = 10_000;
 const PRIMARY_START_MS_MAX = 60_000;
 
 /**
- * Until when standbys that may have acknowledged commits of this epoch are waited for. If their files have whole pages more than the old
- * primary, its data is unknown anyway. Less than that only their replay shows.
+ * Returns the time until which the failover waits for standbys that may have acknowledged commits of this
+ * epoch.
+ *
+ * If a standby's files have whole WAL pages more than the old primary has, the old primary's data counts as
+ * unknown anyway. A smaller difference shows only when the standby has replayed its WAL.
  */
 export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number {
   const ofThisEpoch = rulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
@@ -25,7 +35,10 @@ export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number 
   return Math.min(Math.max(...ends), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
 
-/** Until when a primary that was stopped for a switchover is waited for. Its recovery needs nobody, and takes as long as it takes. */
+/**
+ * Returns the time until which the leader waits for a primary that was stopped for a switchover. Its recovery
+ * depends on no other server, so there is no limit once the recovery has started.
+ */
 export function primaryAwaitedUntilMs(view: ClusterView, reign: Reign): number {
   return awaitedUntilMs(view, reign, reign.primaryId, PRIMARY_START_MS_MAX);
 }

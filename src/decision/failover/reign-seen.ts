@@ -1,17 +1,17 @@
 import type { Epoch } from "../../base/ids.ts";
 import type { Reign } from "../../cluster/state.ts";
 
-/** When a member first saw the present epoch and its fence, by its monotonic clock. */
+/** When a member first saw the present epoch and its fence, by the member's monotonic clock. */
 export interface ReignSeen {
   readonly epoch: Epoch | null;
   readonly sinceMs: number;
-  /** Null: there is no fence. */
+  /** When the member first saw the present epoch's fence. Null if the epoch is not fenced. */
   readonly fenceSinceMs: number | null;
-  /** When it saw the previous epoch's fence. Null: it did not. */
+  /** When the member first saw the previous epoch's fence. Null if it never saw that fence. */
   readonly lastFenceSinceMs: number | null;
 }
 
-/** A member that has seen nothing yet. */
+/** The record of a member that has not seen any epoch yet. */
 export const NO_REIGN_SEEN: ReignSeen = {
   epoch: null,
   sinceMs: 0,
@@ -19,7 +19,7 @@ export const NO_REIGN_SEEN: ReignSeen = {
   lastFenceSinceMs: null,
 };
 
-/** Updates the record with the present cluster state. It returns the same object if nothing has changed. */
+/** Updates the record from the present cluster state. Returns the same object if nothing has changed. */
 export function seeReign(seen: ReignSeen, reign: Reign | null, nowMs: number): ReignSeen {
   const epoch = reign?.epoch ?? null;
   const isFenced = reign !== null && reign.fence !== null;

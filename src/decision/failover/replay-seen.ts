@@ -1,21 +1,34 @@
+/**
+ * Tracks the progress of a promotion, so that the leader can notice one that is stuck or whose server has
+ * exited.
+ */
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { advancedAtMs } from "../../cluster/status/headway.ts";
 
-/** How far the appointed member has replayed before it opens, and when its promotion last advanced, by the leader's monotonic clock. */
+/**
+ * How far the appointed member has replayed WAL during its promotion. `sinceMs` is when the promotion last
+ * made progress, by the leader's monotonic clock.
+ */
 export interface ReplaySeen {
   readonly epoch: Epoch;
   readonly replayedLsn: Lsn;
   readonly sinceMs: number;
-  /** The server that was told to promote. Absent: none was yet. */
+  /** The id of the PostgreSQL instance that was asked to promote. Absent until one was asked. */
   readonly instance?: string;
-  /** That server has ended. Another one's crash recovery is no advance of the promotion. */
+  /**
+   * Set if the instance that was asked to promote has exited. The crash recovery of a later instance is not
+   * progress of the promotion.
+   */
   readonly hasEnded?: true;
 }
 
-/** Updates the record. Null: nobody is being promoted, or the member reports neither its position nor an advance. */
+/**
+ * Updates the record from the appointed member's status. Returns null if no member is being promoted, or if
+ * the member has reported neither its position nor any progress.
+ */
 export function seeReplay(
   seen: ReplaySeen | null,
   reign: Reign | null,
@@ -43,7 +56,8 @@ function seeAdvance(
   const postgres = observation?.status.postgres;
   if (postgres?.kind === "standby" && (before === null || postgres.replayedLsn > before.replayedLsn))
     return { ...before, epoch, replayedLsn: postgres.replayedLsn, sinceMs: nowMs };
-  // After its replay PostgreSQL removes spare WAL and looks at every relation's files, and no position shows that.
+  // After its replay, PostgreSQL removes spare WAL and visits the files of every relation. No WAL position
+  // shows that work, so the supervisor's report of progress is used.
   const sinceMs = advancedAtMs(observation);
   return sinceMs > (before?.sinceMs ?? Number.NEGATIVE_INFINITY)
     ? { epoch, replayedLsn: 0 as Lsn, ...before, sinceMs }

@@ -1,4 +1,4 @@
-/** Whether the network between the primary and its standbys is interrupted. */
+/** Decides whether the network between the primary and its standbys is interrupted. */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
@@ -8,7 +8,11 @@ import { cohortInForce, MUTE_MS } from "../../cluster/status/writable.ts";
 import { type ClusterView, heardStandby, statusIfHeard } from "../cluster-view.ts";
 import { type Lost, lost } from "./judgement.ts";
 
-/** Commits wait, or would wait, although enough standbys run: they do not reach this primary, and would reach another member. */
+/**
+ * Returns the verdict that the primary is lost if its commits wait, or would wait, for synchronous standbys
+ * that run but cannot reach it. Those standbys could reach another member as their primary. Returns null
+ * otherwise.
+ */
 export function judgeCommits(
   view: ClusterView,
   reign: Reign,
@@ -18,16 +22,20 @@ export function judgeCommits(
 ): Lost | null {
   const { commitWaitMs = null, standbys, walFromLsn } = primary;
   const { commitsMs, streamMs } = patienceOf(view.state.spec);
-  // After an outage of the whole network there is a new leader, and the standbys are about to dial again.
+  // After an outage of the whole network there is a new leader, and the standbys are about to reconnect. So a
+  // new leader waits before it judges.
   if (view.nowMs - view.leadingSinceMs < commitsMs - streamMs) return null;
   const apart = reign.cohort.standbyIds.filter((id) => {
     const standby = heardStandby(view, id);
     if (standby === null || isReceiving(standby)) return false;
-    // The network is not to blame if the standby cannot replay what it has got. The primary may then be alone with acknowledged commits.
+    // The network is not to blame if the standby cannot replay the WAL that it has. The primary may then be
+    // the only member with some acknowledged commits.
     if (standby.damagedAtLsn !== undefined) return false;
-    // Nor is it if the primary has removed its WAL. A successor would lack all that came since.
+    // The network is not to blame either if the primary has removed the WAL that the standby needs. As a
+    // successor, that standby would lack everything that was written since.
     if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;
-    // Commits may have waited for something else until a moment ago, such as this standby's replay.
+    // The standby itself must have received no WAL for `streamMs`. Until a moment ago, commits may have
+    // waited for another reason, such as this standby's replay.
     return (standby.unfedMs ?? streamMs) >= streamMs;
   });
   const areLeft = standbys.filter(({ name, state }) => {
@@ -42,9 +50,10 @@ export function judgeCommits(
       receiveNothing,
     ]);
   const needsStandbys = primary.synchronous.names !== "" && cohortInForce(view.state, reign, primary).k > 0;
-  // Standbys try in vain all through a slow promotion or restart, which says nothing of the network.
+  // Standbys fail to connect throughout a slow promotion or restart, which is no evidence about the network.
   const isOpenToThem = primary.isEstablished === true && !keepsStandbysOut(status);
-  // A standby's status may be older than its return, so the primary has to miss it, too.
+  // A standby's status may be older than its reconnection, so the primary must also see no responsive
+  // standby.
   const isAnyHeard = standbys.some(({ state, stuckMs = 0 }) => state === "streaming" && stuckMs < MUTE_MS);
   const unreachedMs = needsStandbys && isOpenToThem && !isAnyHeard ? triedInVainMs(view, reign, apart) : 0;
   if (unreachedMs < commitsMs) return null;
@@ -55,8 +64,12 @@ export function judgeCommits(
 }
 
 /**
- * For how long every synchronous standby that is heard has tried to get WAL from the primary. A firewall or a lost route keeps the clients out
- * together with the standbys, so no commit waits there. A standby that is busy with something else, such as a rewind, may yet get through.
+ * Returns for how long all synchronous standbys whose members respond have been failing to get WAL from the
+ * primary. This time matters because a firewall or a lost route keeps out the clients together with the
+ * standbys, so that no commit is seen waiting.
+ *
+ * Returns 0 if one of those standbys is busy with something else, such as a rewind, because it may still get
+ * through.
  */
 function triedInVainMs(view: ClusterView, reign: Reign, apart: readonly MemberId[]): number {
   const triedMs = reign.cohort.standbyIds.flatMap((id) => {
@@ -68,12 +81,18 @@ function triedInVainMs(view: ClusterView, reign: Reign, apart: readonly MemberId
   return Math.min(...triedMs);
 }
 
-/** The primary is reached, and says why it lets no standby in. Each of these causes has a rule of its own. */
+/**
+ * Checks whether the primary is reachable, but reports why it admits no standby: it refuses sessions, logins
+ * wait for a lock, or no WAL sender is free. Each of these causes is handled by a separate rule.
+ */
 function keepsStandbysOut({ checks, crowding }: Pick<MemberStatus, "checks" | "crowding">): boolean {
   return (checks?.refusal ?? checks?.lockWait) !== undefined || crowding?.senders?.left === 0;
 }
 
-/** Data arrives. A connection to a dead host can stay open for long. */
+/**
+ * Checks whether data arrives from the standby's upstream. A WAL receiver alone is no evidence, because a
+ * connection to a dead host can stay open for a long time.
+ */
 function isReceiving({ walReceiver, isReplayingOwnWal }: StandbyStatus): boolean {
   return walReceiver !== null && walReceiver.silentMs === undefined && isReplayingOwnWal !== true;
 }

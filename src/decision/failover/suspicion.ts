@@ -1,11 +1,15 @@
 /**
- * Suspicion: is the primary dead, or is the network at fault?
+ * Decides whether the primary has failed, or whether the network is at fault.
  *
- * Think of a lighthouse in fog. One missed flash means nothing, and if the other lighthouses are dark too, the fog is here. So several
- * observers must agree: the primary's own member, which sees its postmaster die within milliseconds, tests new connections and small
- * writes, and watches processes and disks; the silence of that member; and the standbys, whose replication ends.
+ * One missed heartbeat means nothing, and if most other members do not respond either, the fault is probably
+ * in the leader's own network. So the leader combines several sources:
+ * - The primary's own member sees its postmaster die within milliseconds, tests new connections and small
+ *   writes, and watches processes and disks.
+ * - The leader itself notices when that member stops responding.
+ * - The standbys report whether they still stream from the primary.
  *
- * A wrong suspicion costs an unnecessary failover, never data: the pledges do not depend on any of this.
+ * A wrong verdict costs an unnecessary failover, but never data, because the pledges do not depend on
+ * anything in this file.
  */
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
@@ -34,18 +38,19 @@ import { hasReignedBefore } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
 import { judgeCommits } from "./stalled-commits.ts";
 
-/** How long a promotion may stand still before another member is tried. */
+/** How long a promotion may make no progress before another member is tried. */
 export const PROMOTION_STILL_MS = 30_000;
 
-/** Judges the present primary by all observations. */
+/** Judges the present primary by the statuses of all members. */
 export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
   const silence = judgeSilence(view, reign);
   if (silence.kind !== "healthy") return silence;
   const observation = view.observations.get(reign.primaryId);
-  // A status from before this leader's election may be older than the cluster state.
+  // A status from before this leader's election may be older than the cluster state, so it is not used.
   if (observation === undefined || observation.statusAtMs < view.leadingSinceMs) return HEALTHY;
   const { status } = observation;
-  // This server was told to promote. The status is old, and the promotion was seen already.
+  // The server was asked to promote, so it has not failed. Its status may be older than a promotion that the
+  // leader has already seen.
   if (status.postgres.kind === "standby" && status.postgres.isPromoting === true) return HEALTHY;
   if (reign.lineage === null) {
     const hasFallen =
@@ -73,9 +78,16 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
 
 // ---- silence ----------------------------------------------------------------------------------------------------------
 
-/** A stream from a dead host seems alive for about a second. One that is seen this long after the member fell silent was alive. */
+/**
+ * A stream from a dead host seems alive for about a second. If a stream is seen at least this long after the
+ * primary's member stopped responding, PostgreSQL was really still running.
+ */
 const OUTLIVED_MS = 1_800;
 
+/**
+ * Judges the primary by how long its member has not responded. With a confirmed failure the leader waits for
+ * only two heartbeats, and otherwise for the heartbeat timeout.
+ */
 function judgeSilence(view: ClusterView, reign: Reign): Judgement {
   const { timing } = view.state.spec;
   const silence = silentMs(view, reign.primaryId);
@@ -94,23 +106,32 @@ function judgeSilence(view: ClusterView, reign: Reign): Judgement {
     `${name} has not responded for ${renderDuration(silence)}${isGone ? `, and ${proof}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
-  // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
+  // If PostgreSQL outlived its member process, the host was still running. Under a lease the supervisor has
+  // then stopped PostgreSQL at the lease's expiry, and starts a new member process. So the primary may come
+  // back.
   const hasOutlived = (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - silence + OUTLIVED_MS;
   return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
 }
 
-/** The answer from the primary's host which proves that neither its member nor its PostgreSQL runs. Null: there is only silence. */
+/**
+ * Returns the evidence from the primary's host that neither its member nor its PostgreSQL runs. Returns null
+ * if the failure is not confirmed.
+ */
 function whyGone(view: ClusterView, reign: Reign): string | null {
   const observation = view.observations.get(reign.primaryId);
   if (observation?.isConnected === true) return null;
   if ((view.refusedAtMs ?? Number.NEGATIVE_INFINITY) > (observation?.heardAtMs ?? Number.NEGATIVE_INFINITY))
     return "its guacamole and PostgreSQL ports refuse connections";
-  // A firewall that restarts breaks all connections, too. The profiles have always taken that for proof.
+  // Broken connections are weak evidence, because a firewall that restarts breaks all connections too. They
+  // confirm a failure only without `isPatient`, as with the `--timing` profiles.
   const isEnough = view.state.spec.timing.isPatient !== true && observation !== undefined;
   return isEnough && everyStandbyLostIt(view, reign) ? "its connections broke" : null;
 }
 
-/** The primary, if its ports should be asked: its member is not connected, and no standby hears from its PostgreSQL. */
+/**
+ * Returns the primary's member if its ports should be probed, because the member is not connected and no
+ * standby streams from its PostgreSQL. Returns null otherwise.
+ */
 export function mayBeGone(view: ClusterView): Member | null {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null || reign.primaryId === view.selfId) return null;
@@ -118,13 +139,16 @@ export function mayBeGone(view: ClusterView): Member | null {
   return streamingFrom(view, reign).length > 0 ? null : (memberById(view.state, reign.primaryId) ?? null);
 }
 
-/** The primary's member is silent, and its PostgreSQL still sends WAL. */
+/** Checks whether the primary's PostgreSQL still sends WAL although its member does not respond. */
 export function outlivesMember(view: ClusterView): boolean {
   const { reign } = view.state;
   return reign !== null && !isHeard(view, reign.primaryId) && streamingFrom(view, reign).length > 0;
 }
 
-/** Soon after an automatic failover silence must last longer. Otherwise an unstable network would cause one failover after another. */
+/**
+ * Returns how long the primary may be unresponsive before a failover. The heartbeat timeout is doubled soon
+ * after an automatic failover, because an unstable network would otherwise cause one failover after another.
+ */
 function silenceMsMax(view: ClusterView): number {
   const { suspectMs } = view.state.spec.timing;
   const { calmMs } = failoverOf(view.state.spec);
@@ -133,7 +157,10 @@ function silenceMsMax(view: ClusterView): number {
   return wasAutomatic && isRecent ? 2 * suspectMs : suspectMs;
 }
 
-/** Every standby of the cohort is heard and has lost its replication: a second, independent witness. */
+/**
+ * Checks whether every synchronous standby responds and reports that it is not streaming. That is evidence of
+ * the primary's failure which is independent of the leader's own connection.
+ */
 function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
   const { standbyIds } = reign.cohort;
   return (
@@ -145,13 +172,16 @@ function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
   );
 }
 
-/** A stream's last sign of life is about this much older than the last word of its host's member. */
+/**
+ * When a host fails, the last activity on its WAL stream is about this much older than the last message from
+ * its member.
+ */
 const SIGNS_APART_MS = 100;
 
 /**
- * The standbys that are heard and report that they stream from the primary.
+ * Returns the names of the standbys that respond and report that they stream from the primary.
  *
- * @param patienceMs a stream that is silent counts for so long.
+ * @param toleratedMs a stream without any activity still counts until it has been silent for this time.
  */
 function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonly string[] {
   const upstream = postgresAddress(view.state, reign.primaryId);
@@ -168,19 +198,27 @@ function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonl
 }
 
 /**
- * A server that shuts down cleanly refuses connections like one that starts, and sends its last WAL after that. Its streams end with it, and
- * those of a crashed one end at once. Where no standby is to take over, as in an upgrade, there may be no stream, and only a clean end is of
- * use: the supervisor's word counts then.
+ * Checks whether the primary is in a clean shutdown and may still send WAL.
+ *
+ * A server that shuts down cleanly refuses connections just like one that starts, and sends its last WAL
+ * after that. The streams show the difference: they last until a clean shutdown ends, but end at once after a
+ * crash. If no standby is to take over, as in a major upgrade, there may be no stream, and only a clean
+ * shutdown is useful. The supervisor's report is used in that case.
  */
 export function isShuttingDown(view: ClusterView, reign: Reign): boolean {
   const { postgres, headway } = view.observations.get(reign.primaryId)?.status ?? {};
   const needsCleanEnd = view.state.switchover?.targetId === reign.primaryId;
   if (needsCleanEnd && headway?.isShuttingDown === true && isHeard(view, reign.primaryId)) return true;
-  // The standbys tell the same only at their next look.
+  // The supervisor reports that all WAL is sent. The standbys would report the end of their streams only at
+  // their next check.
   if (headway?.hasSentAll === true) return false;
   return postgres?.kind === "starting" && streamingFrom(view, reign).length > 0;
 }
 
+/**
+ * Checks whether more than half of the members do not respond, which suggests a fault in the leader's own
+ * network.
+ */
 function isMostlySilent(view: ClusterView): boolean {
   const members = view.state.members.filter(({ isLeaving }) => !isLeaving);
   const silent = members.filter(({ id }) => id !== view.selfId && !isHeard(view, id));
@@ -189,17 +227,18 @@ function isMostlySilent(view: ClusterView): boolean {
 
 // ---- a primary that is heard ------------------------------------------------------------------------------------------
 
-/** PostgreSQL runs, but does not answer its own member. */
+/** Judges a primary whose member responds, but gets no answer from its PostgreSQL or its supervisor. */
 function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
   const name = nameOf(view, reign.primaryId);
   const { diskMs } = patienceOf(view.state.spec);
   const trouble =
     judgeDisks(status, diskMs, name) ?? judgeFrozen(view, status, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
-  // A restart that cures the refusal needs no successor, and there may be none: the server refuses standbys, too.
+  // A verdict on refused sessions is returned without a further check for a successor. A restart that cures
+  // the refusal needs none, and there may be none, because the server refuses standbys too.
   const refusal = judgeRefusal(view, reign, status);
   if (refusal?.kind === "lost") return refusal;
-  // A stalled disk silences the supervisor, while SQL still shows the primary.
+  // A stalled disk keeps the supervisor from answering, while SQL may still show a working primary.
   const served = servedAs(status.postgres);
   const unseen =
     served.kind === "primary"
@@ -211,7 +250,10 @@ function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judge
   );
 }
 
-/** The member cannot tell whether PostgreSQL works, so its standbys decide, after the same time as for a silent member. */
+/**
+ * Judges a primary whose member cannot find out whether PostgreSQL works. The primary is lost if PostgreSQL
+ * has not answered for as long as a member may be unresponsive, and no standby streams from it.
+ */
 function judgeUnseen(
   view: ClusterView,
   reign: Reign,
@@ -220,7 +262,7 @@ function judgeUnseen(
 ): Lost | null {
   if (unansweredMs < silenceMsMax(view)) return null;
   if (streamingFrom(view, reign, view.state.spec.timing.suspectMs).length > 0) return null;
-  // A disk has a limit of its own.
+  // If a stalled disk explains the missing answers, the separate timeout for disks applies instead.
   if (disks.some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= unansweredMs / 2))
     return null;
   return lost("primary-not-answering", unansweredMs, [
@@ -229,7 +271,10 @@ function judgeUnseen(
   ]);
 }
 
-/** PostgreSQL answers, but does not work properly: new clients cannot connect, the disk hangs, or commits wait for ever. */
+/**
+ * Judges a primary that answers its member. It may still not work properly: new clients cannot connect, a
+ * disk hangs, or commits wait forever.
+ */
 function judgeServing(
   view: ClusterView,
   reign: Reign,
@@ -238,22 +283,31 @@ function judgeServing(
 ): Judgement {
   const name = nameOf(view, reign.primaryId);
   const { diskMs } = patienceOf(view.state.spec);
-  // With one of these a new server might not start there, so the primary is not restarted for a refusal.
+  // These problems are checked before refused sessions. With any of them a new server might not start on that
+  // host, so the primary must not be restarted to cure a refusal.
   const trouble =
     judgeFrozen(view, status, name) ?? judgeDisks(status, diskMs, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
   const refusal = judgeRefusal(view, reign, status);
-  // A server that refuses sessions refuses standbys, too. Commits wait because of that, and must not hold up what cures it.
+  // A server that refuses sessions refuses standbys too, so its commits wait. The refusal is handled first,
+  // so that the waiting commits do not delay its cure.
   if (refusal?.kind === "lost") return refusal;
   const stall = judgeCommits(view, reign, status, primary, name);
   if (stall !== null) return withSuccessor(view, reign, stall);
   return refusal ?? noteStalledDisk(status, diskMs, name) ?? HEALTHY;
 }
 
-/** Standbys that have lost the same are restarted first. After this time the primary is restarted without one. */
+/**
+ * How long a primary that needs a restart waits for a successor. Standbys with the same fault are restarted
+ * during this time. After it, the primary is restarted without a successor.
+ */
 const STANDBYS_CURED_MS = 15_000;
 
-/** A primary that is full or stops is only a warning: its load would follow, and whoever stops it wants that. */
+/**
+ * Judges a primary that refuses new sessions. Returns null if the refusal is no reason to act. A server that
+ * is full or is being stopped only raises a warning: its load would follow to the next primary, and whoever
+ * stops it wants it stopped.
+ */
 function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: MemberStatus): Judgement | null {
   const refusal = checks?.refusal;
   if (refusal === undefined || refusal.forMs < patienceOf(view.state.spec).refusalMs) return null;
@@ -267,7 +321,8 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: Mem
   const curable: Lost = { ...trouble, mayComeBack: true };
   const members = dataMembers(view.state);
   if (cause === "socket" && postgres.kind === "primary") {
-    // Clients and load balancers notice nothing yet, and it may not start again: the others must do without it.
+    // Only the Unix socket is lost, which clients and load balancers do not notice yet, and the server may
+    // fail to start again. So it is replaced only if the other members can acknowledge commits without it.
     const sound = members.filter(({ id }) => {
       const isStreaming = heardStandby(view, id)?.walReceiver?.status === "streaming";
       return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
@@ -276,7 +331,8 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: Mem
     const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
     return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable, isFit) : null;
   }
-  // When its epoch ends it starts again as a standby, and can be appointed like any other.
+  // When the epoch ends, the old primary starts again as a standby, and can be appointed like any other
+  // standby.
   const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
   const isDue = members.length === 1 || forMs >= STANDBYS_CURED_MS;
   return mayRestart && isDue ? curable : withSuccessor(view, reign, curable);
@@ -295,7 +351,10 @@ function judgeFrozen(
   ]);
 }
 
-/** A primary that still answers is replaced only if another member can take over. Otherwise it stays and can be repaired. */
+/**
+ * Returns the verdict `lost` only if another member can take over. Otherwise the primary, whose member still
+ * responds, is merely suspect: it stays, and can be repaired.
+ */
 function withSuccessor(
   view: ClusterView,
   reign: Reign,
@@ -305,7 +364,8 @@ function withSuccessor(
   const able = dataMembers(view.state).filter(
     ({ id }) => id !== reign.primaryId && heardStandby(view, id) !== null && !hasTrouble(view, id),
   );
-  // A lock that keeps the member out of the primary is replayed by its standbys, and keeps sessions out there, too.
+  // A lock that keeps the member's sessions out of the primary is replayed by the standbys, and keeps
+  // sessions out there too. A standby that admits no session is then no better than the primary.
   const isOfLogins = trouble.reason === "not-taking-connections" || trouble.reason === "writes-stalled";
   const isOfUse = (id: MemberId) =>
     isBetter(id) && !(isOfLogins && heardStandby(view, id)?.whyShut !== undefined);
@@ -320,7 +380,10 @@ function mayBePrimary(view: ClusterView, member: Member): boolean {
   return isOfUse && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
 }
 
-/** This member has the same problem. */
+/**
+ * Checks whether the disk of this member's data or WAL is full or stalled, so that the member would be no
+ * better as a primary.
+ */
 function hasTrouble(view: ClusterView, id: MemberId): boolean {
   const disks: readonly DiskStatus[] = view.observations.get(id)?.status.disks ?? [];
   const { diskMs } = patienceOf(view.state.spec);

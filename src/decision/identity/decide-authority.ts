@@ -1,7 +1,8 @@
 /**
- * Decides when the replacement of the cluster's CA continues: once every member reports that it has completed the present step. A pure
- * function at each look, so the leader can change. It waits for absent members until they are back or removed: otherwise they could not
- * connect to anybody afterwards.
+ * Decides when a CA rotation moves to its next step, which is once every member reports that it has completed
+ * the present step. The decision is a pure function of the state and the reports, so a new leader can
+ * continue the rotation. The rotation waits for absent members until they are back or removed, because
+ * otherwise they could not connect to anybody afterwards.
  */
 
 import { authorityPhase, nextAuthorityStep } from "../../cluster/identity/authority-change.ts";
@@ -10,11 +11,14 @@ import type { Member } from "../../cluster/member.ts";
 import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard } from "../cluster-view.ts";
 
-/** @returns null if no CA is being replaced, or nothing is due. */
+/**
+ * @param otherwise the leader's decision without the rotation.
+ * @returns null if no CA rotation is in progress, or nothing is due.
+ */
 export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { authorityChange: change, reign, restart, switchover, members } = view.state;
-  // Not during a failover, a switchover or a restart: a member that restarts or is promoted should not need new certificates at the
-  // same time.
+  // No step starts during a failover, a switchover or a restart, because a member that restarts or is
+  // promoted should not need new certificates at the same time.
   const isCalm =
     otherwise.kind === "hold" && reign?.fence == null && switchover === null && restart?.step == null;
   if (change == null || !isCalm) return null;
@@ -36,7 +40,10 @@ export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): 
 
 const WAITING = "waiting for ";
 
-/** Reports once which members it waits for, and once when they are heard again. */
+/**
+ * Updates the operation's phase when the set of unresponsive members changes, and when all respond again.
+ * Returns null if the phase is up to date.
+ */
 function tellSilent({ state }: ClusterView, silent: readonly Member[]): ClusterDecision | null {
   const change = state.authorityChange;
   const operation = state.operations.find(({ id }) => id === change?.operationId);

@@ -1,43 +1,48 @@
 /**
- * Decides when a member renews its certificate (roadmap/0012-certificates.md). By wall clocks, because whoever checks a certificate
- * uses one too.
+ * Decides when a member renews its certificate (`roadmap/0012-certificates.md`). The decision uses the wall
+ * clock, because whoever checks a certificate uses one too.
  */
 
-/** The contents of a certificate. Times in milliseconds since 1970. */
+/** The contents of a certificate that matter for its renewal. Times are milliseconds since 1970. */
 export interface CertificateFacts {
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
-  /** Host names and addresses. */
+  /** The host names and addresses in the certificate. */
   readonly names: readonly string[];
 }
 
-/** What the certificate should be. */
+/** What a member's certificate is compared with. */
 export interface WantedCertificate {
   readonly names: readonly string[];
-  /** The cluster's present CA has signed it. */
+  /** Whether the CA that has signed the present certificate is still acceptable. */
   readonly isOfAuthority: boolean;
   readonly authorityStartsMs: number;
-  /** No certificate is valid longer than its CA. */
+  /** When the CA expires. No certificate is valid for longer than its CA. */
   readonly authorityEndsMs: number;
 }
 
 export type RenewalReason = "other-authority" | "not-yet-valid" | "expired" | "ends-soon" | "other-names";
 
 const DAY_MS = 86_400_000;
-/** The lifetime of a new certificate, counted from now. It is valid from when its CA is. */
+/** The lifetime of a new certificate, counted from its creation. Its validity starts with that of its CA. */
 const LIFE_MS = 365 * DAY_MS;
-/** A certificate is renewed when this part of its lifetime is left. */
+/** A certificate is renewed when this fraction of its lifetime remains. */
 const DUE = 1 / 3;
-/** Members differ by up to this part of it, so that they do not all renew at once. */
+/**
+ * Each member renews earlier by up to this fraction of the remaining time at which renewal is due, so that
+ * the members do not all renew at once.
+ */
 const SPREAD = 1 / 10;
 
 /**
- * Why a member's certificate must be renewed now, or null.
+ * Returns why a member's certificate must be renewed now, or null.
  *
- * `not-yet-valid`: it was created while a clock was ahead, and nobody accepts it before that time. A certificate that expires with its
- * CA is not renewed, because the next one could not be valid longer.
+ * `not-yet-valid` means that the certificate was created while a clock was ahead, so nobody accepts it yet. A
+ * certificate that expires together with its CA is not renewed for its age, because the next one could not be
+ * valid for longer.
  *
- * @param earliness from 0 to 1, different for each member: how much earlier than a third before its end it renews.
+ * @param earliness a number from 0 to 1, different for each member, that says how much earlier than a third
+ * before the expiry the member renews.
  */
 export function whyRenew(
   certificate: CertificateFacts,
@@ -65,28 +70,34 @@ function isSameSet(some: readonly string[], others: readonly string[]): boolean 
   return one.size === other.size && [...one].every((name) => other.has(name));
 }
 
-/** When a member's certificates expire. */
+/** When the certificates on a member expire. */
 export interface CertificateEnds {
   readonly member: CertificateFacts;
-  /** The owner's certificate for the API. Null: the API uses the member's. */
+  /** When the API's custom certificate expires. Null if the API uses the member's certificate. */
   readonly ownEndsMs: number | null;
   readonly authorityEndsMs: number;
 }
 
-/** Half of the time that is left at the renewal: by then it should have happened long ago. */
+/**
+ * A renewal is overdue when only this fraction of the lifetime remains, which is half of what remains when it
+ * becomes due.
+ */
 const OVERDUE = DUE / 2;
-/** Only its owner can replace it. */
+/** How long before its expiry a custom certificate causes a warning. Only the user can replace it. */
 export const OWN_NOTICE_MS = 14 * DAY_MS;
 const AUTHORITY_NOTICE_MS = 180 * DAY_MS;
 
-/** Times in milliseconds since 1970. */
+/** A certificate that expires soon. `endsMs` is its expiry in milliseconds since 1970. */
 export interface CertificateProblem {
-  /** `overdue`: the member should have renewed its own certificate long ago. */
+  /**
+   * `overdue` means that the member should have renewed its certificate long ago. `own-ends` concerns the
+   * API's custom certificate, and `authority-ends` the cluster's CA.
+   */
   readonly kind: "overdue" | "own-ends" | "authority-ends";
   readonly endsMs: number;
 }
 
-/** Certificates that need attention. */
+/** Returns the certificates that expire soon enough to need a person's attention. */
 export function certificateProblems(
   { member, ownEndsMs, authorityEndsMs }: CertificateEnds,
   wallMs: number,

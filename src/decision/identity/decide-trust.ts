@@ -1,24 +1,31 @@
 /**
- * Which CAs a member trusts, and whether it needs a new certificate, while the cluster's CA is being replaced
- * (`roadmap/0012-certificates.md`). Certificates are compared as texts.
+ * Decides which CAs a member trusts during a CA rotation, and whether it needs a new certificate
+ * (`roadmap/0012-certificates.md`). Certificates are compared as PEM texts.
  *
- * The files of a member can be newer than the state that it knows: after a power failure, or right after it joined. So it never drops a
- * CA only because it does not know it, but only if the state lists it as a former one. Otherwise the member could lock itself out.
+ * A member's files can be newer than the cluster state that it knows, after a power failure or right after it
+ * has joined. So a member never drops a CA merely because its state does not mention that CA, but only if the
+ * state lists the CA as a former one. Otherwise the member could lock itself out.
  */
 
-/** The CAs in the cluster state, as far as this member knows it. */
+/** The CAs in the cluster state, as far as this member knows the state. */
 export interface AgreedAuthorities {
-  /** It signs certificates now. */
+  /** The CA that signs certificates now. */
   readonly signing: string;
-  /** Trusted too. Null: there is none. */
+  /** The second trusted CA during a rotation. Null if there is no rotation. */
   readonly other: string | null;
-  /** The other CA will sign next. A certificate of it shows that the cluster is further than this member knows. */
+  /**
+   * Whether `other` will sign next. Then a certificate from `other` shows that the rotation is further along
+   * than this member knows.
+   */
   readonly isOtherNext: boolean;
-  /** These were trusted earlier. */
+  /** The CAs that were trusted earlier and have been dropped. */
   readonly former: readonly string[];
 }
 
-/** The CAs to trust: those of the cluster state, the signing one first, then those on disk that are not listed as former ones. */
+/**
+ * Returns the CAs to trust: those of the cluster state with the signing CA first, and then those on disk that
+ * are not listed as former CAs.
+ */
 export function authoritiesToTrust(
   { signing, other, former }: AgreedAuthorities,
   onDisk: readonly string[],
@@ -27,7 +34,10 @@ export function authoritiesToTrust(
   return [...agreed, ...onDisk.filter((pem) => !agreed.includes(pem) && !former.includes(pem))];
 }
 
-/** Whether a certificate of this CA may stay. Null: no trusted CA has signed it. */
+/**
+ * Checks whether the member may keep a certificate that `signer` has signed.
+ * @param signer null if no trusted CA has signed the certificate.
+ */
 export function mayStaySignedBy(agreed: AgreedAuthorities, signer: string | null): boolean {
   if (signer === null || agreed.former.includes(signer)) return false;
   if (signer === agreed.other) return agreed.isOtherNext;
@@ -35,8 +45,10 @@ export function mayStaySignedBy(agreed: AgreedAuthorities, signer: string | null
 }
 
 /**
- * The two CAs have changed places, and may do so again. So a certificate of the other CA is renewed only by a member that knows the
- * latest state: the CA that signs in an older state may not be trusted by anybody any more.
+ * Checks whether the member must confirm that its state is the latest before it renews its certificate. That
+ * is the case if the two CAs have been swapped, and the certificate is from the CA that no longer signs. A
+ * cancellation may have swapped the CAs back, and then nobody may trust the CA that signs in the member's
+ * older state.
  */
 export function isOnlyNewsToTell({ other, isOtherNext }: AgreedAuthorities, signer: string | null): boolean {
   return signer !== null && signer === other && !isOtherNext;

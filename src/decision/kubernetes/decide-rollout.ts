@@ -1,13 +1,16 @@
-/** Decides whether Helm may change a StatefulSet, by playing what its controller would do (`roadmap/0027-kubernetes.md`). */
+/**
+ * Decides whether a Helm change would cost the cluster its Raft majority, by simulating what the StatefulSet
+ * controller would do (`roadmap/0027-kubernetes.md`).
+ */
 
 /** One of the pods that the chart asks for. */
 export interface PodView {
   readonly name: string;
-  /** Null: there is no such pod now. */
+  /** Null if the pod does not exist now. */
   readonly uid: string | null;
-  /** It is the primary or receives WAL, and does not end. */
+  /** Whether the pod's member is the primary or receives WAL, and the pod is not terminating. */
   readonly isUp: boolean;
-  /** It exists, and was made from another template than the chart's. */
+  /** Whether the pod exists and was created from a template that differs from the chart's. */
   readonly isOutdated: boolean;
 }
 
@@ -15,20 +18,24 @@ export interface RolloutView {
   /** How many pods the StatefulSet has now, and how many of them are ready. */
   readonly replicas: number;
   readonly readyReplicas: number;
-  /** Its strategy is `OnDelete`: the controller restarts no pod. */
+  /** Whether the update strategy is `OnDelete`, with which the controller restarts no pod. */
   readonly isManual: boolean;
-  /** By ordinal. */
+  /** The pods that the chart asks for, ordered by ordinal. */
   readonly pods: readonly PodView[];
 }
 
 export type RolloutDecision =
   | { readonly reason: "keeps-majority" | "no-majority-to-lose" }
-  /** `ending`: the pod whose restart does it. Null: the smaller number of pods does. */
+  /**
+   * `ending` is the pod whose restart would lose the majority, or null if scaling down would lose it. `down`
+   * lists the pods that would be down then.
+   */
   | { readonly reason: "takes-majority"; readonly ending: string | null; readonly down: readonly string[] };
 
 /**
- * The controller goes from the last pod to the first. It restarts each outdated one, whether others are down or not, and goes on only when
- * that pod is ready. So a pod that is down harms only the restarts that come before its turn.
+ * The controller goes from the last pod to the first. It restarts each outdated pod whether or not others are
+ * down, and continues only when that pod is ready. So a pod that is down only endangers the restarts of pods
+ * with a higher ordinal.
  */
 export function decideRollout({ replicas, readyReplicas, isManual, pods }: RolloutView): RolloutDecision {
   const isMajority = (up: number, all: number) => 2 * up > all;

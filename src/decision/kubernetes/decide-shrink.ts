@@ -1,17 +1,23 @@
-/** Decides the next step by which a cluster gets as small as its chart asks. */
+/** Decides the next step in scaling a cluster down to the number of members that its Helm chart asks for. */
 import { isSurplus, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ReaderView, servesReaders } from "../replication/serves-readers.ts";
 
 export type ShrinkStep =
   | { readonly reason: "as-wanted" | "under-way" }
-  /** The members that are to stay cannot do without the others yet. */
+  /** No member can be removed yet, because the remaining pods in `lacking` are not members with data. */
   | { readonly reason: "too-few-left"; readonly lacking: readonly string[] }
-  /** Any of these may become primary. */
+  /**
+   * The primary is a surplus member, so a switchover comes first. Any of `successors` may become primary, and
+   * they are listed best first.
+   */
   | { readonly reason: "primary-surplus"; readonly successors: readonly string[] }
   | { readonly reason: "surplus"; readonly name: string };
 
-/** One member at a time, and only while all that stay are members with data: a surplus one may hold the last good copy. */
+/**
+ * Removes one member at a time, and only while all remaining pods are members with data, because a surplus
+ * member may hold the last good copy.
+ */
 export function decideShrink(view: ReaderView, wanted: WantedPods): ShrinkStep {
   const { members, reign, following, switchover } = view.state;
   const surplus = members.filter(({ name }) => isSurplus(wanted, name));

@@ -1,4 +1,10 @@
-/** Decides what the leader writes into the EndpointSlice of a Service (`roadmap/0027-kubernetes.md`). */
+/**
+ * Decides what the Raft leader writes into the EndpointSlice of a Service (`roadmap/0027-kubernetes.md`).
+ *
+ * Each write stamps the slice with the cluster's id, the Raft term and the epoch. A leader does not overwrite
+ * a slice of another cluster, or one with a later term or epoch. So a slice never goes back to an older
+ * primary, however late a former leader's write arrives.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";
@@ -9,17 +15,17 @@ export type ServiceRole = "primary" | "standbys";
 export interface SliceView extends ReaderView {
   /** The Raft term in which this member leads. */
   readonly term: number;
-  /** The appointed primary acknowledges commits. */
+  /** Whether the current epoch's primary acknowledges commits. */
   readonly isWritable: boolean;
 }
 
 export interface SliceEndpoint {
-  /** The member, and its pod. */
+  /** The name of the member, which is also the name of its pod. */
   readonly name: string;
   readonly ip: string;
 }
 
-/** Who wrote a slice last, and what it knew. */
+/** The annotations that show which member last wrote a slice, and in which cluster, epoch and Raft term. */
 export interface Stamp {
   readonly clusterId: string;
   readonly writer: string;
@@ -28,9 +34,9 @@ export interface Stamp {
 }
 
 export interface Slice {
-  /** Null: no member has written it. */
+  /** Null if no member has written the slice. */
   readonly stamp: Stamp | null;
-  /** By name. */
+  /** The endpoints, sorted by name. */
   readonly endpoints: readonly SliceEndpoint[];
 }
 
@@ -39,14 +45,18 @@ export type SliceDecision =
   | { readonly reason: "other-cluster"; readonly writer: string }
   | { readonly reason: "differs"; readonly slice: Slice };
 
-/** The write must be conditional on the version that was read: then no older view replaces a newer one. */
+/**
+ * Compares the slice that was read with the desired one. The caller must make its write conditional on the
+ * version that was read, so that an older view never replaces a newer one.
+ */
 export function decideSlice(view: SliceView, role: ServiceRole, found: Slice): SliceDecision {
   const { state, selfId, term } = view;
   const { clusterId } = state;
   const epoch = state.reign?.epoch ?? state.following?.epoch ?? null;
   const { stamp } = found;
   const isOurs = stamp?.clusterId === clusterId;
-  // Also if its writer's name is a member's: this cluster may have formed on empty volumes, while the data lives on elsewhere.
+  // Another cluster's slice is not overwritten even if its writer has the name of one of this cluster's
+  // members. This cluster may have formed on empty volumes, while the real data still exists elsewhere.
   if (stamp !== null && !isOurs) return { reason: "other-cluster", writer: stamp.writer };
   if (isOurs && (stamp.term > term || stamp.epoch > (epoch ?? stamp.epoch)))
     return { reason: "newer-leader" };
@@ -59,7 +69,10 @@ export function decideSlice(view: SliceView, role: ServiceRole, found: Slice): S
   return { reason: "differs", slice: { stamp: next, endpoints } };
 }
 
-/** Once named, the primary stays until it is fenced: while its commits wait, new sessions wait too, and can read. */
+/**
+ * The primary is listed once it acknowledges commits, and then stays listed until it is fenced. While its
+ * commits wait for standbys, new sessions can still connect and read, and their commits wait too.
+ */
 function primaryEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint[] {
   const { reign, clusterId } = view.state;
   if (reign === null || reign.fence !== null) return [];
@@ -70,7 +83,7 @@ function primaryEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint
 
 function standbyEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint[] {
   const { reign, members } = view.state;
-  // While the primary changes no standby streams, and readers stay.
+  // No standby streams while the primary changes, but the standbys stay listed so that readers can continue.
   const isChanging = reign !== null && (reign.fence !== null || reign.lineage === null);
   const isReader = (member: Member) =>
     member.id !== reign?.primaryId && servesReaders(view, member, isChanging);
@@ -80,7 +93,10 @@ function standbyEndpoints(view: SliceView, found: Slice): readonly SliceEndpoint
     .toSorted((one, other) => (one.name < other.name ? -1 : 1));
 }
 
-/** A new leader may never have heard a member whose PostgreSQL serves. Then the address of the leader before holds. */
+/**
+ * Returns a member's endpoint. A new leader may have no status yet of a member whose PostgreSQL is serving.
+ * In that case the address that the previous leader wrote is retained.
+ */
 function endpointOf(
   { state, observations }: SliceView,
   id: MemberId,

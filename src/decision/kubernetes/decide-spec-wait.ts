@@ -1,21 +1,30 @@
-/** Decides how long Helm waits for the members' word on its spec, and what that word is (`roadmap/0027-kubernetes.md`). */
+/**
+ * Decides how long Helm's hook waits for the members' verdict on the chart's spec, and what the result is
+ * (`roadmap/0027-kubernetes.md`).
+ */
 import type { SpecVerdict } from "../../cluster/kubernetes/pod.ts";
 import type { PodView } from "./decide-rollout.ts";
 
-/** What Kubernetes shows at one moment. */
+/** The state of the spec and of the pods, as read from Kubernetes at one moment. */
 export interface SpecLook {
   readonly isApplied: boolean;
   readonly verdict: SpecVerdict | null;
   readonly pods: readonly PodView[];
 }
 
-/** What the looks so far have shown. */
+/** What the hook remembers from its observations so far. */
 export interface SpecWatch {
-  /** Only a state that is not among these is progress: a pod that flaps makes none. */
+  /**
+   * The states that were observed so far, as JSON. Only a state that is not among them is progress, so a
+   * flapping pod makes none.
+   */
   readonly states: readonly string[];
   readonly progressAtMs: number;
   readonly hasRolled: boolean;
-  /** Of the verdict that was there when the pods had become the chart's. Null: they have not, or there was none yet. */
+  /**
+   * The `atMs` of the first verdict that was observed after the rollout had finished. Null if the rollout has
+   * not finished, or there is no verdict yet.
+   */
   readonly firstAtMs: number | null;
 }
 
@@ -24,19 +33,25 @@ export type SpecWait =
   | { readonly reason: "refused"; readonly why: string }
   | { readonly reason: "waits"; readonly watch: SpecWatch };
 
-/** Twice the time after which the leader tries a refused spec again. */
+/**
+ * The limit on waiting without progress. It is twice the interval at which the leader retries a refused spec.
+ */
 const STILL_MS = 120_000;
-/** A pod may pull an image, and write a checkpoint. */
+/**
+ * The limit on waiting without progress while the spec is refused and the rollout is unfinished. It is longer
+ * because a pod may have to pull an image and write a checkpoint.
+ */
 const ROLLOUT_STILL_MS = 600_000;
 
-/** Nothing was seen yet. */
+/** Returns the initial state, before any observation. */
 export function newSpecWatch(nowMs: number): SpecWatch {
   return { states: [], progressAtMs: nowMs, hasRolled: false, firstAtMs: null };
 }
 
 /**
- * The spec may need the new pods: their libraries, mounts or release. And a Secret reaches a running pod late. So a refusal is final only when
- * it is repeated after the rollout.
+ * Decides whether to keep waiting. The spec may need the libraries, mounts or release of the new pods, and a
+ * changed Secret reaches a running pod with a delay. So a refusal is final only when it is repeated after the
+ * rollout, or when there has been no progress for too long.
  */
 export function decideSpecWait(
   before: SpecWatch,

@@ -1,8 +1,14 @@
-/** Decides when a pod leaves the poolers' Service, which Kubernetes keeps by the pods' readiness (`roadmap/0027-kubernetes.md`). */
+/**
+ * Decides when a pod is taken out of the poolers' Service, whose endpoints Kubernetes maintains from the
+ * pods' readiness (`roadmap/0027-kubernetes.md`).
+ */
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 
-/** Its pooler does not serve, and that of another pod does. If none does, clients gain nothing, and updates and drains must go on. */
+/**
+ * Checks whether this pod's pooler is not serving while another pod's pooler is. If no pooler serves, the pod
+ * stays ready: clients would gain nothing, and rollouts and drains must be able to continue.
+ */
 export function isPoolerOut(snapshot: ClusterSnapshot): boolean {
   const { selfId, selfStatus, state } = snapshot;
   if (selfStatus?.pod === undefined || selfStatus.pooler === undefined) return false;
@@ -10,7 +16,10 @@ export function isPoolerOut(snapshot: ClusterSnapshot): boolean {
   return serving.length > 0 && serving.every(({ id }) => id !== selfId);
 }
 
-/** As `/pooler`, but the readers of a site that follows count, too. */
+/**
+ * Checks whether a member's pooler serves, like the `/pooler` health check, but also accepts the read-only
+ * pooler of a standby cluster.
+ */
 function servesInPod(snapshot: ClusterSnapshot, { id, stopped }: Member): boolean {
   const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
   if (status?.pod === undefined || stopped?.isHostAway === true) return false;

@@ -1,8 +1,10 @@
 import type { ClusterState, Reign } from "../../cluster/state.ts";
 
 /**
- * The fenced epoch's primary is to go on. After the commit only it has the logical slots. After an undo it has what `pg_upgrade` wrote after the
- * standbys' last record, and would have to be rewound.
+ * Checks whether the primary of the fenced epoch should become primary again, in preference to any standby.
+ * After the commit point, only that primary has the logical slots. After an undo, it has the WAL that
+ * `pg_upgrade` wrote after the standbys' last record, so it would have to be rewound if a standby were
+ * promoted.
  */
 export function isAwaitedAfterUpgrade({ upgrade }: Pick<ClusterState, "upgrade">, reign: Reign): boolean {
   if (upgrade == null || reign.fence === null) return false;

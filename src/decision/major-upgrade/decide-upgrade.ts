@@ -1,4 +1,10 @@
-/** The leader's part in a major upgrade (`roadmap/0026-major-upgrade.md`). */
+/**
+ * The leader's decisions in a major upgrade (`roadmap/0026-major-upgrade.md`).
+ *
+ * The leader advances the upgrade by one phase when the hosts have reported their steps as done. It proposes
+ * the commit point only when every member that takes part has reported the new system identifier. Before the
+ * commit point, a failed step or an unresponsive member makes the leader undo the upgrade.
+ */
 
 import { unreachable } from "../../base/assert.ts";
 import { formatDuration } from "../../base/duration.ts";
@@ -27,16 +33,31 @@ import { waitedMs } from "../members/waits-seen.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
 
-/** A member that restarts is back sooner, and its supervisor works on meanwhile. */
+/**
+ * How long a member may be unresponsive before the upgrade is undone. A member that restarts is back sooner,
+ * and its supervisor keeps working meanwhile.
+ */
 const SILENT_MS_MAX = 5_000;
-/** For a primary to pledge after its shutdown's checkpoint (`isShuttingDown`), and for its start after an undo to stand still. */
+/**
+ * How long the leader waits for the primary to pledge after its shutdown checkpoint (`isShuttingDown`). The
+ * same limit applies to a start of the primary that makes no progress after an undo or a commit.
+ */
 const PRIMARY_MS_MAX = 10_000;
-/** For a host to begin a step, and for standbys to relink or to stream. */
+/**
+ * How long the leader waits for a host to start a step, for the standbys to relink, and for the standbys to
+ * stream.
+ */
 const STEP_MS_MAX = 60_000;
-/** What a pause takes beside `pg_upgrade`: a stop, the standbys' links, a start and a promotion. */
+/**
+ * The estimated downtime in addition to `pg_upgrade` itself: the shutdown, the standbys' relinking, the start
+ * and the promotion.
+ */
 const AROUND_MS = 3_000;
 
-/** While the epoch is fenced, before any appointment. Null: the usual rules go on. */
+/**
+ * Decides the upgrade's next step during the downtime, while the epoch is fenced and before a successor is
+ * chosen. Returns null if the usual failover rules apply.
+ */
 export function decidePausedUpgrade(view: ClusterView, reign: Reign): ClusterDecision | null {
   const { upgrade } = view.state;
   if (upgrade == null) return null;
@@ -98,7 +119,10 @@ export function decidePausedUpgrade(view: ClusterView, reign: Reign): ClusterDec
   }
 }
 
-/** The old major opens only when the new one can acknowledge nothing any more. */
+/**
+ * Decides the phase `ending` of a rollback. The old major version is started only when the new one can no
+ * longer acknowledge any commit.
+ */
 function decideEnding(view: ClusterView, reign: Reign, upgrade: MajorUpgrade): ClusterDecision {
   const why = whyLost(view, [upgrade.primaryId]);
   if (why !== null) return undo(upgrade, why);
@@ -117,7 +141,10 @@ function decideEnding(view: ClusterView, reign: Reign, upgrade: MajorUpgrade): C
     : hold("major-ending", memberName(view.state, reign.primaryId), isLeaseOver ? null : view.leaseUntilMs);
 }
 
-/** While no write waits for it. Null: nothing is to be proposed. */
+/**
+ * Decides the upgrade's next step outside the downtime, when no write waits for that step. Returns null if
+ * there is nothing to propose.
+ */
 export function decideUpgrade(view: ClusterView): ClusterDecision | null {
   const { upgrade, reign } = view.state;
   if (upgrade == null || reign === null) return null;
@@ -249,7 +276,10 @@ function notesOf(view: ClusterView, upgrade: MajorUpgrade, step: UpgradeStep): r
   );
 }
 
-/** Null: each of them works on the step, or has done it. */
+/**
+ * Returns the reason why the step has failed on one of the members. Returns null if each member is
+ * responsive, and has done the step, works on it, or still has time to start it.
+ */
 function whyFailed(
   view: ClusterView,
   upgrade: MajorUpgrade,

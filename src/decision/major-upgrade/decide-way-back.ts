@@ -4,19 +4,24 @@ import { memberById } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard, runningDataMembers, silentMs } from "../cluster-view.ts";
 
-/** A standby that is away for longer may be needed for commits. */
+/**
+ * If a standby is unresponsive, or a commit waits, for longer than this, commits may need the standby that
+ * keeps the old data.
+ */
 const ABSENT_MS_MAX = 2_000;
 
 /**
- * Ends the way back when its time is over, and as soon as commits need its standby. Not while the new major has no primary: then the way back
- * is wanted most. Null: it stays.
+ * Decides whether to close the rollback window. The window closes when its time is over, when its standby is
+ * removed, and as soon as synchronous commits need that standby. Only the removal closes it while the new
+ * major version has no primary, because a rollback is needed most at that time. Returns null if the window
+ * stays open.
  */
 export function decideWayBack(view: ClusterView): ClusterDecision | null {
   const { wayBack, upgrade, reign, spec } = view.state;
   const there = wayBackThere(view.state);
   const untilMs = (wayBack ?? there)?.untilMs;
   if (untilMs === undefined || reign === null || upgrade?.phase === "ending") return null;
-  // What this cluster needs of its standby is no reason for the linked site to give its data up.
+  // This cluster's need for its standby is no reason for the linked site to give up its old data.
   const end = (why: string, isOfMember = there !== null) =>
     propose({ kind: "end-way-back", why, ...(isOfMember ? { isOfMember } : {}) }, "way-back-ended");
   const kept = wayBack == null ? null : memberById(view.state, wayBack.memberId);

@@ -1,4 +1,7 @@
-/** Decides which members take part in an upgrade, before any host is asked. The error has every objection, a clause each. */
+/**
+ * Decides which members take part in an upgrade, before any host is asked. If the upgrade is refused, the
+ * error lists every objection as a clause.
+ */
 
 import { formatDuration } from "../../base/duration.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -75,7 +78,10 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
     yield "subscriptions are paused after a restore. Resume or drop them first";
 }
 
-/** The end of a sentence that starts with its name. Null: it takes part. */
+/**
+ * Returns the reason why a standby cannot take part by relinking its files, as the rest of a sentence that
+ * starts with the member's name. Returns null if the standby can take part.
+ */
 function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | null {
   const status = statusOf(snapshot, member.id);
   if (!shouldRun(member)) return "is stopped, or being removed";

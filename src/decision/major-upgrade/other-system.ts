@@ -4,9 +4,11 @@ import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
 /**
- * Data with another system identifier is never touched (F7), unless an upgrade or its rollback has left it behind. Null: it has the cluster's.
+ * Decides what a member does with data whose system identifier is not the cluster's. Such data is never
+ * touched (invariant F7 in `roadmap/0002-failover.md`), unless a major upgrade or its rollback has left it
+ * behind. Returns null if the data has the cluster's identifier, or if either identifier is unknown.
  *
- * @param clone as in `decide-member.ts`.
+ * @param clone the function of `decide-member.ts` that plans a clone.
  */
 export function decideOtherSystem(
   view: MemberView,
@@ -17,7 +19,7 @@ export function decideOtherSystem(
   if (postgres.systemIdentifier === state.systemIdentifier) return null;
   if (state.formerSystems?.includes(postgres.systemIdentifier) !== true)
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
-  // Its readers would get data that the cluster has left.
+  // The server's readers would get data that the cluster has abandoned.
   if (postgres.kind !== "stopped") return act("superseded", { kind: "stop", mode: "immediate" });
   const member = memberById(state, selfId);
   const why = "its data is from another major version";

@@ -1,4 +1,7 @@
-/** A member's part in a major upgrade. */
+/**
+ * The decisions of each member in a major upgrade: when to stop PostgreSQL, which step to start, and whether
+ * to switch to the new data or to discard it.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import {
@@ -13,14 +16,17 @@ import { stopStandby } from "../members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
 import { isReplayHeld } from "../replication/held-replay.ts";
 
-/** What the member does while its server has to stay stopped. Null: it has not. */
+/**
+ * Returns the member's plan while the upgrade needs its PostgreSQL to be stopped. Returns null if the upgrade
+ * does not need that.
+ */
 export function decideUpgradeStop(view: MemberView): Plan | null {
   const { state, selfId, postgres, promises, upgrade: report } = view;
   if (report !== undefined && holdsData(report)) return decideHeldData(view, report);
   const { upgrade, reign } = state;
   if (upgrade == null || (reign?.fence != null && promises.pledgedEpoch < reign.epoch)) return null;
   const { phase, primaryId, standbyIds, endLsn = 0 } = upgrade;
-  // A start, even as a standby, would make the data unfit for `pg_upgrade`.
+  // A start, even as a standby, would make the data unusable for `pg_upgrade`.
   if (selfId === primaryId && postgres.kind === "stopped" && postgres.isFinal === true) {
     if (phase === "stopping") return wait("major-stopped");
     if (phase === "upgrading") return act("major-upgrading", begin(view, upgrade, "upgrade"));
@@ -34,7 +40,7 @@ export function decideUpgradeStop(view: MemberView): Plan | null {
       ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
       : wait("replaying-own-wal", null, "soon");
   }
-  // One that has crashed starts again, and replays the rest.
+  // A standby that has crashed is started again by the usual rules, and replays the rest of the WAL.
   if (postgres.kind !== "stopped" || !postgres.isClean) return null;
   return phase === "relinking"
     ? act("major-relinking", begin(view, upgrade, "relink"))
@@ -42,8 +48,10 @@ export function decideUpgradeStop(view: MemberView): Plan | null {
 }
 
 /**
- * Only the cluster state ends the wait, and only by what it never takes back. A state that does not know the operation yet, as after a
- * restart, is no reason to remove anything.
+ * Decides on a host whose old and new data are locked by the upgrade. The member switches to the new data or
+ * discards it only on facts that the cluster state never takes back: a system identifier, an undo, or a later
+ * epoch. A cluster state that does not contain the operation yet, as after a restart, is no reason to remove
+ * anything.
  */
 function decideHeldData({ state, selfId }: MemberView, report: UpgradeReport): Plan {
   const { upgrade, reign, systemIdentifier, wayBack } = state;
@@ -63,7 +71,7 @@ function decideHeldData({ state, selfId }: MemberView, report: UpgradeReport): P
     : wait(step === "upgrade" ? "major-upgrading" : "major-relinking", report.problem ?? null);
 }
 
-/** Adds the work that runs beside the server to a plan that has nothing else to do. */
+/** Adds the upgrade's steps that run beside the running server to a plan that has no other actions. */
 export function withUpgradeWork(view: MemberView, plan: Plan): Plan {
   const { state, upgrade: report } = view;
   const { upgrade } = state;

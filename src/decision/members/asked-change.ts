@@ -1,4 +1,4 @@
-/** What a request would do to the servers, as far as its price depends on that. */
+/** Predicts what a requested change would do to the servers, as far as its impact depends on that. */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
@@ -13,13 +13,20 @@ export const ASKED_KINDS = ["switchover", "stop", "remove", "restart", "handover
 
 export interface AskedChange {
   readonly change: (typeof ASKED_KINDS)[number];
-  /** The next primary, or those that stop, are removed or restart. Absent: the best standby, or all. */
+  /**
+   * For a switchover, the next primary. Otherwise the members that are stopped, removed or restarted. If
+   * absent, a switchover goes to the best standby, and the other changes affect all members.
+   */
   readonly memberIds?: readonly MemberId[] | undefined;
   readonly strategy?: RestartStrategy | undefined;
   readonly onlyIfPending?: boolean | undefined;
 }
 
-/** @param facts null: they are still to be looked up, so the result is the most that the request may do. */
+/**
+ * Returns the change to the servers that the request would cause.
+ * @param facts is null if they have not been looked up yet. The result is then the most that the request may
+ * do.
+ */
 export function plannedBy(view: ClusterView, asked: AskedChange, facts: PriceFacts | null): PlannedChange {
   const { change, memberIds, strategy = "auto" } = asked;
   const { reign } = view.state;
@@ -28,7 +35,8 @@ export function plannedBy(view: ClusterView, asked: AskedChange, facts: PriceFac
   if (change === "handover" || change === "upgrade") return { kind: change };
   const named = memberIds ?? runningDataMembers(view.state).map(({ id }) => id);
   const pending = named.filter((id) => (view.observations.get(id)?.status.pendingRestart ?? []).length > 0);
-  // Right after a change of parameters nobody has reported it yet.
+  // Right after a change of parameters no member reports a pending restart yet, so then all named members are
+  // assumed to restart.
   const ids = asked.onlyIfPending === true && pending.length > 0 ? pending : named;
   const standbyIds = ids.filter((id) => id !== reign?.primaryId);
   if (change === "remove") return { kind: "standbys", standbyIds, isRemoval: true };
@@ -39,7 +47,8 @@ export function plannedBy(view: ClusterView, asked: AskedChange, facts: PriceFac
   ] as const;
   if (change === "stop" || strategy === "switchover") return moves;
   const canStay = canStayInPlace(view, reign);
-  // The restart waits for its standbys, so one that is away now may take over then, whatever that costs.
+  // A restart waits for its standbys. So if the primary cannot restart in place, a standby that is away now
+  // may take over later, whatever the impact.
   const among = canStay ? [] : runningDataMembers(view.state);
   const target =
     chooseTarget(view, reign, { occasion: "optional" }).target ??

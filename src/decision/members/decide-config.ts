@@ -1,9 +1,10 @@
 /**
- * Decides which members vote. Every member receives the log, and an odd number of them vote.
+ * Decides which members vote in Raft. Every member receives the log, and an odd number of them vote.
  *
- * An even number of voters survives no more failures than one voter fewer, and needs one more answer. So there is an even number only
- * during a change, and of two members one votes. Present voters keep their vote, because each change costs a commit. A new one gets a
- * vote only after it has caught up, so no change waits for it.
+ * An even number of voters survives no more failures than one voter fewer, but needs one more
+ * acknowledgement. So the number is even only during a change, and of two members only one votes. Current
+ * voters keep their vote, because each change costs a commit. A learner gets a vote only after it has caught
+ * up, so that no change waits for it.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { isSameSet } from "../../base/same-set.ts";
@@ -18,10 +19,11 @@ export interface GroupView {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   readonly raft: Pick<RaftStatus, "config" | "isReady" | "isConfigPending" | "followers">;
-  /** Voters that were silent so long that another member should replace them. */
+  /** The voters that have been unresponsive for so long that other members should replace them. */
   readonly longSilentIds: ReadonlySet<MemberId>;
   /**
-   * Members that are being removed and whose PostgreSQL still runs. Outside the group they would not hear that they have to stop it.
+   * The members that are being removed and whose PostgreSQL is still running. They stay in the Raft group,
+   * because outside it they would not learn that they must stop PostgreSQL.
    */
   readonly stoppingIds: ReadonlySet<MemberId>;
 }
@@ -50,10 +52,13 @@ export function decideConfig(view: GroupView): ConfigDecision {
   return explain(view, { voters, learners });
 }
 
-/** The largest number of voters. More make every commit slower. */
+/** The largest number of voters. More voters would make every Raft commit slower. */
 const VOTERS_MAX = 7;
 
-/** The largest odd number up to the operators' limit and the number of members that can vote. */
+/**
+ * Returns the number of voters to aim for: the largest odd number that exceeds neither `VOTERS_MAX`, the
+ * limit in the spec, nor the number of members that can vote.
+ */
 function votersWanted(state: ClusterState, usable: number): number {
   const most = Math.min(VOTERS_MAX, votersMaxOf(state.spec), usable);
   return most % 2 === 1 ? most : Math.max(0, most - 1);
@@ -66,8 +71,8 @@ function chooseVoters(view: GroupView): readonly MemberId[] {
 }
 
 /**
- * Members that can vote now: present voters, and learners that have caught up. Members that should not vote are included only if there
- * is no other.
+ * Returns the members that can vote now: the current voters, and the learners that have caught up. Members
+ * that an operator has set to `learner` are included only if there are no others.
  */
 function usableMembers(view: GroupView): readonly Member[] {
   const { state, raft } = view;
@@ -79,8 +84,9 @@ function usableMembers(view: GroupView): readonly Member[] {
 }
 
 /**
- * Members that stay in the group: those that are not being removed, and those that are while a rule of the epoch names them or their
- * PostgreSQL runs. This is the safe order: first out of the cohort, then stopped, then out of the group.
+ * Returns the members that stay in the Raft group. A member that is being removed stays as long as commits
+ * may depend on it, or its PostgreSQL is running. That gives the safe order: it leaves the synchronous
+ * standbys, then stops PostgreSQL, and then leaves the group.
  */
 function staying({ state, raft, stoppingIds }: GroupView): readonly MemberId[] {
   const known = [...raft.config.voters, ...raft.config.learners];
@@ -92,13 +98,13 @@ function staying({ state, raft, stoppingIds }: GroupView): readonly MemberId[] {
     .map(({ id }) => id);
 }
 
-/** The learner has caught up and is heard, so it could vote at once. */
+/** Checks whether the member is a learner that responds and has caught up, so that it could vote at once. */
 function isSpare({ raft }: GroupView, id: MemberId): boolean {
   const follower = raft.followers.find((each) => each.id === id);
   return raft.config.learners.includes(id) && follower?.isActive === true && follower.isCaughtUp;
 }
 
-/** Learners that may become voters. */
+/** Returns the members that do not vote but are allowed to, whether or not they have caught up. */
 function spareIds({ state, raft }: GroupView): readonly MemberId[] {
   return state.members
     .filter(({ id, isLeaving, voting }) => {
@@ -111,7 +117,11 @@ function compareMerit(view: GroupView, a: Member, b: Member): number {
   return rankOf(view, a) - rankOf(view, b) || (a.name < b.name ? -1 : 1);
 }
 
-/** Smaller is better. Present voters stay, the leader first; then members with a PostgreSQL; silent ones come last. */
+/**
+ * Ranks a member as a voter, where a smaller rank is better. In order of importance, a member is preferred if
+ * it has not been unresponsive for long, is set to `voter` by an operator, votes already, is the leader,
+ * responds now, and has a PostgreSQL.
+ */
 function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }: Member): number {
   const isVoter = raft.config.voters.includes(id);
   const isHeard = id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
@@ -126,7 +136,10 @@ function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }
   return demerits.reduce((rank, isDemerit) => rank * 2 + Number(isDemerit), 0);
 }
 
-/** Whether a majority of these is heard now. Otherwise the group would stop with the change. */
+/**
+ * Checks whether a majority of `voters` responds now. Without such a majority, a configuration change would
+ * halt the Raft group.
+ */
 function isHeardByMost({ selfId, raft }: GroupView, voters: readonly MemberId[]): boolean {
   const heard = voters.filter((id) => {
     return id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
@@ -135,8 +148,8 @@ function isHeardByMost({ selfId, raft }: GroupView, voters: readonly MemberId[])
 }
 
 /**
- * A leader that is being removed transfers the leadership first, if another member can take over, and leaves the change of the group to
- * it.
+ * Checks whether this leader is being removed and another voter can take over. The leader then transfers the
+ * leadership first, and leaves the configuration change to the next leader.
  */
 export function mayHandOver(view: GroupView): boolean {
   return isLeavingLeader(view) && successors(view).length > 0;
@@ -146,7 +159,10 @@ function isLeavingLeader({ state, selfId }: GroupView): boolean {
   return state.members.some(({ id, isLeaving }) => id === selfId && isLeaving === true);
 }
 
-/** Voters that stay and are heard. */
+/**
+ * Returns the other voters that respond and are not being removed, to which the leadership can be
+ * transferred.
+ */
 export function successors({ state, selfId, raft }: GroupView): readonly MemberId[] {
   return raft.followers
     .filter(({ id, isActive }) => {
@@ -157,6 +173,10 @@ export function successors({ state, selfId, raft }: GroupView): readonly MemberI
     .map(({ id }) => id);
 }
 
+/**
+ * Returns the decision to change the Raft configuration to `target`, with the reason that describes the
+ * change best.
+ */
 function explain(view: GroupView, target: ConfigTarget): ConfigDecision {
   const { voters, learners } = view.raft.config;
   const told = (reason: Reason, ids: readonly MemberId[]): ConfigDecision => ({
@@ -179,7 +199,10 @@ function explain(view: GroupView, target: ConfigTarget): ConfigDecision {
   );
 }
 
-/** Nothing to change, with the reason why a possible voter does not vote. */
+/**
+ * Returns the hold for a configuration that needs no change, with the reason why a possible voter does not
+ * vote.
+ */
 function settled(view: GroupView): ConfigDecision {
   const { state, raft } = view;
   const spare = spareIds(view);

@@ -1,4 +1,7 @@
-/** What the orderly end of this member's host waits for in the cluster. The supervisor goes on at its deadline, whatever is decided here. */
+/**
+ * Decides what the orderly shutdown of this member's host waits for in the cluster, and whether it starts a
+ * switchover. The supervisor continues at its deadline, whatever is decided here.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type Ending, type EndingStep, NOT_WHILE_ENDING } from "../../cluster/members/ending.ts";
@@ -13,37 +16,46 @@ import { isSilent } from "../replication/serves-readers.ts";
 export interface EndingView {
   readonly snapshot: ClusterSnapshot;
   readonly ending: Pick<Ending, "step" | "isCalm" | "isLate">;
-  /** When this member has learned of the end. */
+  /** When this member learned of the shutdown. */
   readonly sinceMs: number;
-  /** When it last knew a Raft leader. */
+  /** When this member last knew of a Raft leader. */
   readonly ledAtMs: number;
   /** When the cluster last had a primary that was not being replaced. */
   readonly settledAtMs: number;
-  /** The switchovers that it has tried to begin. */
+  /** How many switchovers this member has tried to start for this shutdown. */
   readonly attempts: number;
-  /** What the hook before-switchover has said against one. Null: nothing. */
+  /** Why the hook `before-switchover` has refused a switchover. Null if it has not. */
   readonly refusal: string | null;
 }
 
 export type EndingDecision =
   | { readonly kind: "wait"; readonly why: string }
-  /** `why`: there is no handover. Null: none is needed. */
+  /** The shutdown continues. `why` explains why there is no switchover, and is null if none is needed. */
   | { readonly kind: "go-on"; readonly why: string | null }
   | { readonly kind: "hand-over"; readonly target: Member; readonly interrupts: boolean };
 
-/** An election is over by then. */
+/** How long the shutdown waits for a Raft leader. An election is over by then. */
 const LEADERLESS_MS = 3_000;
-/** For a standby that is heard and may soon be able, such as the one that a rolling update has just started. */
+/**
+ * How long the shutdown waits for a standby that responds and may soon be able to take over, such as one that
+ * a rolling update has just started.
+ */
 const TARGET_MS = 20_000;
-/** For a successor, once the epoch is over. */
+/** How long the shutdown waits for the next primary once the epoch is ending. */
 const SUCCESSOR_MS = 10_000;
-/** Each attempt holds the poolers' clients, so the last one interrupts transactions. */
+/**
+ * How many switchovers are attempted. Each attempt makes the poolers' clients wait, so the last one
+ * interrupts running transactions.
+ */
 const ATTEMPTS_MAX = 3;
 
 const wait = (why: string): EndingDecision => ({ kind: "wait", why });
 const goOn = (why: string | null = null): EndingDecision => ({ kind: "go-on", why });
 
-/** The member's plan, unless its supervisor would refuse it. A refused clone or rewind would count as a failed one. */
+/**
+ * Returns the member's plan, or a wait if the supervisor would refuse the plan because the host is shutting
+ * down. A refused clone or rewind would count as a failed one.
+ */
 export function unlessEnding(
   { observations, selfId }: Pick<MemberView, "observations" | "selfId">,
   plan: Plan,
@@ -53,7 +65,7 @@ export function unlessEnding(
   return isRefused ? waitFor("shutdown") : plan;
 }
 
-/** It waits only for what can come. */
+/** Decides the next step of the shutdown. The shutdown waits only for things that can still happen. */
 export function decideEnding(view: EndingView): EndingDecision {
   const { state, selfId, nowMs } = view.snapshot;
   const { reign } = state;
@@ -88,8 +100,10 @@ function decideHandOver(view: EndingView, reign: Reign): EndingDecision {
 }
 
 /**
- * Among members that end together, standbys acknowledge commits until the primary's transactions have ended. Then they stop first: one
- * that still ran would be promoted for a few seconds.
+ * Orders the members that shut down at the same time. The standbys acknowledge commits until the primary's
+ * transactions have finished. Then they stop before the primary, because a standby that was still running
+ * would be promoted for a few seconds.
+ * @returns null if this member need not wait.
  */
 function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | null {
   const { snapshot } = view;
@@ -107,8 +121,9 @@ function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | nu
 }
 
 /**
- * The other members with PostgreSQL that are heard, and do not end. One that has just come back at another address is heard before a
- * connection to it stands, so only silence rules it out.
+ * Returns the other data members that respond and are not shutting down. Only a lack of recent contact
+ * excludes a member, not a missing connection: one that has just come back at a new address is in contact
+ * before a connection to it exists.
  */
 function staying(view: EndingView): readonly Member[] {
   const { snapshot } = view;

@@ -1,6 +1,7 @@
 /**
- * The leader's work for members that join and leave, if nothing about the primary is more urgent: it completes removals, transfers the
- * leadership if it is being removed itself, and finishes an upgrade when its time has come.
+ * Decides the leader's routine work for the members, when nothing about the primary is more urgent. The
+ * leader completes removals, transfers the leadership if it is being removed itself, records how far each
+ * member's Raft log and WAL reach, and finishes an upgrade of guacamole when that is due.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { RaftStatus } from "../../cluster/consensus.ts";
@@ -13,7 +14,7 @@ import { type ClusterDecision, progress, propose } from "../cluster-decision.ts"
 import { type ClusterView, isHeard, silentMs } from "../cluster-view.ts";
 import { type GroupView, mayHandOver, successors } from "./decide-config.ts";
 
-/** Null: nothing to do. */
+/** Returns the next piece of that routine work for the members, or null if there is nothing to do. */
 export function decideMembership(view: ClusterView, group: GroupView): ClusterDecision | null {
   for (const member of view.state.members) {
     const decision = member.isLeaving ? decideRemoval(view, group.raft, member) : null;
@@ -22,14 +23,23 @@ export function decideMembership(view: ClusterView, group: GroupView): ClusterDe
   return decideHandover(view, group) ?? decideLogNote(view) ?? decideFeatureLevel(view);
 }
 
-/** A member that only restarts is back by then. */
+/** How long a member must be unresponsive to count as away. A member that only restarts is back by then. */
 const AWAY_MS = 2_000;
-/** So old a snapshot lacks an entry, even if nothing else was agreed on meanwhile: the last note itself. */
+/**
+ * How often the end of a member's Raft log is recorded. A disk snapshot that is older than this lacks at
+ * least one entry, even in an idle cluster: the previous `note-log` entry itself.
+ */
 const NOTED_EVERY_MS = 10 * 60_000;
-/** The same for a member with data. A snapshot of that is recognised once it is so old. */
+/**
+ * How often the positions of a member with PostgreSQL data are recorded. A snapshot of its disk is recognised
+ * once it is older than this.
+ */
 const DATA_NOTED_EVERY_MS = 60_000;
 
-/** Notes how much of the log a member's disk has, and how much WAL its data, so that every later leader recognises an older state of either. */
+/**
+ * Records how far the Raft log on a member's disk and the WAL in its data reach, so that every later leader
+ * recognises a disk that was set back to an older state.
+ */
 function decideLogNote(view: ClusterView): ClusterDecision | null {
   for (const { id, logIndex = 0, logNotedAtMs = 0, noted } of view.state.members) {
     const status = view.observations.get(id)?.status;
@@ -50,7 +60,9 @@ function decideLogNote(view: ClusterView): ClusterDecision | null {
   return null;
 }
 
-/** Those of the other members that are there, so that one entry a minute does for all. */
+/**
+ * Returns the positions of the other responsive members, so that one log entry a minute covers all of them.
+ */
 function notesBeside(view: ClusterView, notedId: MemberId) {
   return view.state.members.flatMap(({ id: memberId }) => {
     const status = view.observations.get(memberId)?.status;
@@ -81,12 +93,16 @@ function decideRemoval(
   return propose({ kind: "forget-member", memberId: id }, "member-removed");
 }
 
-/** A member looks every two seconds at least (`calmMsOf`), and its next answered heartbeat says so. An older status may be outdated. */
+/**
+ * The age above which a status may be outdated. A member checks its server at least every two seconds
+ * (`calmMsOf`), and reports that with its next answer to a heartbeat.
+ */
 const STATUS_MS_MAX = 5_000;
 
 /**
- * A member that is being removed and whose PostgreSQL still runs, by its own report: nobody should read from it afterwards. If it
- * reports nothing, nothing is waited for.
+ * Checks whether a member that is being removed reports that its PostgreSQL is still running. The removal
+ * waits for it to stop, so that nobody reads from it afterwards. A member without a recent status is not
+ * waited for.
  */
 export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): boolean {
   const observation = view.observations.get(id);
@@ -96,7 +112,9 @@ export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): 
   return postgres === "standby" || postgres === "starting" || postgres === "unresponsive";
 }
 
-/** Reports each phase of the removal once. */
+/**
+ * Logs a phase of the removal in its operation, once. Returns null if the operation is already in that phase.
+ */
 function tell(view: ClusterView, member: Member, phase: string, message: string): ClusterDecision | null {
   const operation = removalOf(view, member);
   if (operation === undefined || operation.phase === phase) return null;
@@ -109,7 +127,10 @@ function removalOf({ state }: ClusterView, { id }: Member): Operation | undefine
   );
 }
 
-/** If possible not to the primary's host: losing that would cost an election too. */
+/**
+ * Transfers the leadership away from a leader that is being removed. The primary's member is chosen last,
+ * because losing its host would then cost an election as well as a failover.
+ */
 function decideHandover(view: ClusterView, group: GroupView): ClusterDecision | null {
   const { reign } = view.state;
   if (reign?.fence != null || !mayHandOver(group)) return null;

@@ -1,6 +1,7 @@
 /**
- * Ends operations that make no progress, with what they wait for. An operation that runs keeps others from its member, and its command
- * from returning. What was asked for stays in the cluster state where it cannot be taken back, and the message says so.
+ * Fails operations that make no progress, with a message on what they were waiting for. A running operation
+ * blocks other operations on its member, and keeps its command from returning. If the request cannot be taken
+ * back, it stays in the cluster state, and the message says so.
  */
 
 import { unreachable } from "../../base/assert.ts";
@@ -15,13 +16,21 @@ import { failReinit } from "../replication/failed-copies.ts";
 import { UNWATCHED_CHECKPOINT_MS } from "./planned-stops.ts";
 import { waitedMs } from "./waits-seen.ts";
 
-/** Longer than the checkpoint and the shutdown of a primary that reports no headway may take. */
+/**
+ * How long an operation may make no progress. This is longer than the checkpoint and the shutdown may take on
+ * a primary that does not report their progress.
+ */
 export const STILL_MS_MAX = UNWATCHED_CHECKPOINT_MS.primary + 60_000;
-/** For work that shows no progress: initdb, the checkpoint before a clone, the replay after it. And for hosts that are being set up. */
+/**
+ * The longer limit for work that shows no progress: `initdb`, the checkpoint before a clone, and the replay
+ * after a clone. It also applies to hosts that are being set up.
+ */
 export const WORK_MS_MAX = 30 * 60_000;
 
 /**
- * @param otherwise the leader's decision without this, which is often what an operation waits for.
+ * Fails the first overdue operation, or logs why an adoption is being refused.
+ * @param otherwise is the leader's decision without this check, which often shows what an operation waits
+ * for.
  * @returns null if nothing is overdue.
  */
 export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
@@ -40,16 +49,21 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     const { switchover, reign } = view.state;
     if (switchover?.operationId !== operationId)
       return finish(operationId, "failed", message, "operation-overdue");
-    // Once its epoch is ending, it is a failover like any other, and `status` shows the way out.
+    // Once the epoch is fenced, the switchover continues like any other failover, and `guacamole status`
+    // shows the remedy.
     const reason = reign?.fence == null ? message : `${message} The switchover continues as a failover`;
     return propose({ kind: "abort-switchover", operationId, reason }, "operation-overdue");
   }
   return null;
 }
 
+/** How long an adoption must make no progress before the reason is written to the operation's log. */
 const REFUSED_MS_TOLD = 5_000;
 
-/** Why the first primary's member does not get its server taken over, and tries again. Null: it does, or the log says so already. */
+/**
+ * Returns the message on why the first primary's member fails to adopt its server and keeps retrying. Null if
+ * there is no such failure, or if the operation's log already has the message.
+ */
 function untoldRefusal(view: ClusterView, { id, memberId, log }: Operation): string | null {
   const { initialization, systemIdentifier } = view.state;
   const isAwaited = initialization?.operationId === id && initialization.options.isExisting === true;
@@ -63,7 +77,7 @@ interface Wait {
   readonly otherwise: ClusterDecision;
 }
 
-/** Null: it may go on. */
+/** Returns why the operation is overdue, or null if it may continue. */
 function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string | null {
   const { kind, memberId } = operation;
   const name = memberName(view.state, memberId);
@@ -76,10 +90,12 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
       return isLong ? whyNotInitialized(view, memberId) : null;
     case "switchover":
       return whyNoHandOver(view, operation, obstacle());
-    // Once the primary has stopped, only the other site or an operator ends the wait.
+    // Once the primary has stopped for a site switchover, only the other site or an operator can end the
+    // wait.
     case "handover":
       return view.state.reign?.fence === null ? whyNoHandOver(view, operation, obstacle()) : null;
-    // `decide-upgrade.ts` has the limits of all other phases.
+    // Only the switchover within a major upgrade is limited here. `decide-upgrade.ts` has the limits of all
+    // other phases.
     case "upgrade":
       return view.state.switchover?.operationId === operation.id && view.state.reign?.fence === null
         ? whyNoHandOver(view, operation, obstacle())
@@ -97,7 +113,8 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
       return `PostgreSQL on ${name} was not stopped, and keeps running. ${obstacle()}`;
     case "remove":
       return `${name} is not removed yet; the removal continues as soon as possible. ${obstacle()}`;
-    // A restart has limits of its own, a recovery never runs, and the replacement of the CA can be cancelled.
+    // A restart has its own limits, a recovery is never in the status `running`, and a replacement of the CA
+    // can be cancelled.
     case "restart":
     case "recover":
     case "authority-change":
@@ -107,7 +124,11 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
   }
 }
 
-/** A restore may replay for hours without a line, and `restore forget` cancels it. So may the check of a backup's files. */
+/**
+ * Returns why an operation that runs on a host is overdue, or null. While the host responds, only a backup
+ * can be overdue. A restore may replay for hours without logging anything, and `restore forget` cancels it.
+ * The check of a backup's files may be silent for as long.
+ */
 function whyHostWorkOverdue(
   view: ClusterView,
   { kind, memberId, phase, log }: Operation,
@@ -116,7 +137,7 @@ function whyHostWorkOverdue(
   const name = memberName(view.state, memberId);
   if (silentMs(view, memberId) >= STILL_MS_MAX)
     return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show the result`;
-  // The longer a backup takes, the rarer are its lines (`follow-host-operation.ts`).
+  // The longer a backup takes, the less often it logs its progress (`follow-host-operation.ts`).
   const toldMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
   const isStuck = kind === "backup" && phase !== "checking" && passedMs >= Math.max(WORK_MS_MAX, toldMs / 2);
   return isStuck
@@ -132,7 +153,10 @@ function whyNoHandOver(view: ClusterView, { id, memberId }: Operation, obstacle:
   return `the primary has not shut down. ${memberSays(view, reign.primaryId)}`;
 }
 
-/** Without a system identifier the end of the operation undoes the initialization, so the data directory must be as it was. */
+/**
+ * Returns why an initialization is overdue, or null if it must continue. Before there is a system identifier,
+ * failing the operation undoes the initialization, which is safe only while the data directory is unchanged.
+ */
 function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null {
   const { state } = view;
   if (state.systemIdentifier !== null) {
@@ -157,7 +181,10 @@ function isAtWork(status: MemberStatus | undefined): boolean {
   );
 }
 
-/** A standby shows no work until its clone is known to start, which takes a checkpoint of the primary. */
+/**
+ * Checks whether the primary is serving a clone. A standby reports no work until its clone is known to have
+ * started, which needs a checkpoint on the primary.
+ */
 function isSourceAtWork(view: ClusterView): boolean {
   const postgres = view.state.reign && statusIfHeard(view, view.state.reign.primaryId)?.postgres;
   return postgres?.kind === "primary" && postgres.standbys.some(({ name }) => name === "guacamole_clone");
@@ -168,7 +195,7 @@ function leaderSays(decision: ClusterDecision): string | null {
   return withDetail(REASONS[decision.reason], decision.detail);
 }
 
-/** What a member waits for, or why it fails, in its own words. */
+/** Returns a sentence with the member's own report on what it waits for, or why it fails. */
 export function memberSays(view: ClusterView, id: MemberId): string {
   const status = statusIfHeard(view, id);
   const name = memberName(view.state, id);

@@ -1,10 +1,13 @@
 /**
- * Decides about a planned restart, one member after another. A pure function of the cluster state and the observations: the server
- * instance at the time of the request shows which members still have to restart, so the leader can change.
+ * Decides the steps of a planned restart, which restarts one member after another. The decision is a pure
+ * function of the cluster state and the observations. The server instances that were recorded with the
+ * request show which members still have to restart, so a new leader can continue at any point.
  *
- * The order: the WAL carries limits that a standby must not have less of than its primary. If a primary starts with more, every standby
- * with less stops its replay. If a standby starts with less than its WAL says, it does not start at all. So standbys come first if a
- * limit is raised, and the primary comes first, in place, if one is lowered (`roadmap/0011`).
+ * The order depends on the *standby limits* (`STANDBY_LIMITS`, such as `max_connections`). The WAL carries
+ * the primary's values of these parameters, and a standby must not have lower ones. If the primary starts
+ * with a higher value, every standby with a lower value stops its replay. If a standby is started with a
+ * lower value than its WAL shows, it does not start at all. So the standbys restart first if a limit is
+ * raised, and the primary restarts first, in place, if a limit is lowered (`roadmap/0011`).
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -47,23 +50,38 @@ import { fromLastAdvance, NO_RESTART_SEEN } from "./restart-seen.ts";
 import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
 import { waitedMs } from "./waits-seen.ts";
 
-/** After this time without an advance the primary counts as lost, and the ordinary rules apply. */
+/**
+ * How long a primary that restarts in place may be down without progress. After that it counts as lost, and
+ * the ordinary failover rules apply.
+ */
 export const IN_PLACE_MS_MAX = 30_000;
-/** How long a primary that counts as lost may take to begin its restart. */
+/** How long a primary that already counts as lost may take to start its planned restart. */
 const SICK_PRIMARY_MS_MAX = 15_000;
-/** Trouble that lasts so long is not a server that reconnects, or was busy for a moment. */
+/**
+ * How long a problem must last to be taken seriously. A shorter one may be a server that is reconnecting, or
+ * was busy for a moment.
+ */
 export const SICK_MS_MIN = 3_000;
-/** A member that cannot restart reports it at once, but an earlier report does not count. */
+/**
+ * How long after the start of a step a member's refusal to restart is believed. A member reports a refusal at
+ * once, but a status from before the step must not count.
+ */
 const REFUSAL_MS_MIN = 2_000;
-/** How much a standby may lack and still count as caught up. */
+/** How far a standby may lag and still count as caught up. */
 const CAUGHT_UP_BYTES = 16 * 1024 * 1024;
+/** A standby whose connection the primary reports as stuck for this long has not caught up. */
 const STUCK_MS = 400;
-/** Once for the request, and once more for a limit that could be lowered only after the primary's. */
+/**
+ * How often one member may be restarted: once for the request, and once more for a standby limit that could
+ * be lowered only after the primary's.
+ */
 const RESTARTS_MAX = 2;
 
 /**
- * @param otherwise the leader's decision without the restart. If that is a hold, the next member waits.
- * @returns null if no restart is planned, or if `otherwise` is the better answer.
+ * Decides the next step of the planned restart.
+ * @param otherwise is the leader's decision without the restart. Unless that shows a healthy cluster, the
+ * next member waits.
+ * @returns null if no restart is planned, or if `otherwise` should apply.
  */
 export function decideRestart(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { restart } = view.state;
@@ -81,7 +99,8 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   if (otherwise.kind !== "hold") return null;
   if (isComplete(view, reign, restart)) return conclude(view, reign, restart);
   const passedMs = waitedMs(view, restart.operationId);
-  // Whether a restart helps a sick member is for a person to say.
+  // A restart that the maintenance window started leaves an unhealthy member alone, because only an operator
+  // can judge whether restarting it helps.
   const mayRemedy = passedMs >= SICK_MS_MIN && restart.isOfWindow !== true;
   const remedy = mayRemedy ? decideRemedy(view, reign, restart, otherwise) : null;
   if (remedy !== null) return remedy;
@@ -94,9 +113,11 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
 }
 
 /**
- * Why a restart of these members waits if nobody watches it: each one connects to the primary anew, and the primary hands over.
+ * Returns why an unattended restart of these members should wait, or null. Each restarted member must
+ * reconnect to the primary, and the primary switches over, so the risks of both the primary and its successor
+ * are checked.
  *
- * @param id that of its switchover, once the restart runs.
+ * @param id is the id of the restart's switchover, once the restart is running.
  */
 export function whyRestartIsRisky(
   view: ClusterView,
@@ -109,7 +130,11 @@ export function whyRestartIsRisky(
   return whyRisky(view, reign.primaryId) ?? (target === null ? null : whyRisky(view, target.id));
 }
 
-/** Between two members of a restart that the maintenance window began. `go-on`: the ordinary rules decide, and restart nobody after its end. */
+/**
+ * Applies the rules of the maintenance window between two steps of a restart that the window started.
+ * @returns `go-on` if the ordinary rules decide. After the window has closed, that is returned only where
+ * they restart no further member.
+ */
 function decideInWindow(
   view: ClusterView,
   reign: Reign,
@@ -127,7 +152,8 @@ function decideInWindow(
     return obstacle === null || trouble !== null || isPaused === true
       ? "go-on"
       : tellWaiting(view, restart, obstacle);
-  // After its switchover the old primary is the member in progress.
+  // After the restart's switchover, the old primary counts as the member that is still restarting, so it is
+  // waited for.
   const hasSwitched = view.state.operations.some(({ id }) => id.startsWith(`${operationId}-switchover-`));
   if (hasSwitched && trouble !== null && isPaused !== true) return "go-on";
   if (due.length === 0) return conclude(view, reign, restart);
@@ -137,7 +163,10 @@ function decideInWindow(
   return end(restart, "failed", `the maintenance window ended before the turn of ${names}${held}`);
 }
 
-/** Reports the waiting once. The leader's reason says what it waits for, unless it has a more pressing one. */
+/**
+ * Logs once that the restart is waiting. Afterwards it returns a hold that shows what the restart waits for,
+ * unless the leader has a more urgent reason.
+ */
 function tellWaiting(
   view: ClusterView,
   { operationId }: PlannedRestart,
@@ -146,7 +175,7 @@ function tellWaiting(
 ): ClusterDecision | null {
   const operation = operationById(view.state, operationId);
   const isSteady = otherwise === null || otherwise.reason === "steady";
-  // A failover has the log to itself.
+  // Nothing is proposed at first, so that a failover has the Raft log to itself.
   if (!isSteady && waitedMs(view, operationId) < SICK_MS_MIN) return null;
   if (operation === undefined || operation.phase === "waiting")
     return isSteady ? hold("restart-waiting", why) : null;
@@ -181,7 +210,8 @@ function decideStep(
   const member = memberById(view.state, memberId);
   if (member === undefined || member.isLeaving)
     return done(`${name} is being removed, so the restart continues without it`);
-  // The step would hold back a switchover until its timeout.
+  // A cancelled restart does not wait for an unresponsive standby, because the step would block a switchover
+  // until its timeout.
   if (restart.cancelledBy !== undefined && method === "standby" && !isHeard(view, memberId))
     return end(
       restart,
@@ -194,7 +224,8 @@ function decideStep(
   const isOver = method === "in-place" ? !isPrimary || reign.epoch !== step.epoch : isPrimary;
   if (isOver && reign.fence === null) return done(`the primary changed during the restart of ${name}`);
   const missing = isAnother ? whyNotBack(view, reign, member) : notEnded(status);
-  // Reported by a start after the restart: no other member is restarted into the same problem. A primary's standbys must be back first.
+  // If the server reports a start problem after its restart, the operation fails, so that no other member is
+  // restarted into the same problem. For a primary, the operation first waits until its standbys are back.
   const startProblem = status?.instance === instance ? undefined : status?.startProblem;
   if (startProblem !== undefined && (method === "standby" || missing === null))
     return end(
@@ -221,7 +252,10 @@ function notEnded(status: MemberStatus | undefined): string {
   return isUp ? "has not stopped yet" : "is not running again";
 }
 
-/** It took too long, or the member reports that it cannot restart. Null: it may still come back. */
+/**
+ * Returns why the step is given up: it took too long, or the member reports that it cannot restart. Null if
+ * the member may still come back.
+ */
 function whyGivenUp(
   view: ClusterView,
   { timeoutMs }: PlannedRestart,
@@ -246,9 +280,10 @@ function whyGivenUp(
 }
 
 /**
- * The primary counts as lost during its planned restart. Null: that is not the restart's doing, or it is over, and the ordinary rules apply.
- *
- * @param isDown its server does not run as primary. Otherwise it is sick, which may be why it is restarted.
+ * Delays the failover of a primary that counts as lost during its planned restart in place.
+ * @param isDown is true if its server is not running as primary. Otherwise the server is unhealthy, which may
+ * be why it is being restarted.
+ * @returns null if the restart does not explain the loss or has timed out, so that the ordinary rules apply.
  */
 export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boolean): ClusterDecision | null {
   const status = view.observations.get(step.memberId)?.status;
@@ -267,7 +302,10 @@ export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boole
   return hold("primary-started-again", memberName(view.state, step.memberId), untilMs);
 }
 
-/** The primary is back after a restart in place, and its standbys are about to stream. Meanwhile k is not reduced. */
+/**
+ * Holds while the primary is back from a restart in place and its standbys are reconnecting, so that the
+ * number of synchronous standbys (`k`) is not reduced meanwhile.
+ */
 export function awaitStreams(
   view: ClusterView,
   reign: Reign,
@@ -284,7 +322,9 @@ export function awaitStreams(
   );
 }
 
-/** The primary did not come back in place, so the ordinary rules apply to its epoch. */
+/**
+ * Fails the restart because the primary did not come back in place. The ordinary failover rules then apply.
+ */
 export function giveUpInPlace(
   restart: PlannedRestart,
   name: string,
@@ -300,7 +340,10 @@ export function giveUpInPlace(
 
 // ---- whether another may be begun -------------------------------------------------------------------------------------
 
-/** Why no further member may be stopped now. Null: the cluster is healthy, but for the standby `exceptId`. */
+/**
+ * Returns why no further member may be stopped now. Null if the cluster is healthy, apart from the standby
+ * `exceptId`.
+ */
 export function whyNotNow(
   view: ClusterView,
   reign: Reign,
@@ -320,7 +363,10 @@ export function whyNotNow(
   return null;
 }
 
-/** In a cluster that follows no commit waits for a member, so a source that is away holds nothing up. */
+/**
+ * Returns a reason to wait if this standby cluster is being promoted, or else null. No commit waits for a
+ * member of a standby cluster, so an unreachable source does not delay the restart.
+ */
 function whyTakingOver({ state: { link } }: ClusterView, { fence }: Reign): string | null {
   return fence !== null || (link != null && openOffer(link) !== null)
     ? "this site is becoming the primary site"
@@ -341,7 +387,10 @@ function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string 
   return null;
 }
 
-/** Why a member is not completely back, as the end of a sentence. Null: it is. */
+/**
+ * Returns why a member is not fully back in service, as the rest of a sentence that starts with its name.
+ * Null if it is back.
+ */
 function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | null {
   const { state } = view;
   const status = statusIfHeard(view, member.id);
@@ -368,7 +417,7 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   if (status.promises.walEpoch !== reign.epoch || member.data !== "ready")
     return "does not follow the new primary yet";
   const connection = primary.standbys.find(({ name }) => name === standbyNameOf(state, member.id));
-  // The primary does not see a standby that follows another one.
+  // A cascading standby has no connection to the primary, so its own position is used.
   const flushedLsn = connection === undefined ? standby.receivedLsn : (connection.flushedLsn ?? 0);
   if (primary.writtenLsn - flushedLsn > CAUGHT_UP_BYTES || (connection?.stuckMs ?? 0) >= STUCK_MS)
     return "has not caught up";
@@ -381,7 +430,10 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
 
 // ---- a sick member ----------------------------------------------------------------------------------------------------
 
-/** The cluster is not healthy, and a member that is to be restarted is the reason: its restart may be the remedy. Null: none is. */
+/**
+ * Restarts a member although the cluster is unhealthy, if that member is due for a restart and is the cause
+ * of the problem, because the restart may cure it. Returns null if there is no such member.
+ */
 function decideRemedy(
   view: ClusterView,
   reign: Reign,
@@ -401,7 +453,7 @@ function decideRemedy(
   });
   const judgement = isFollowing ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
   const status = view.observations.get(reign.primaryId)?.status;
-  // Commits also stall because of the standbys.
+  // Stalled commits do not count against the primary, because the standbys can cause them too.
   const isFailing = judgement.kind !== "healthy" && judgement.reason !== "commits-stalled";
   if (due.some(({ memberId }) => memberId === reign.primaryId) && status !== undefined) {
     const isStuck = restart.targets.length === 1 && !isWritable(view.state, reign.primaryId, status.postgres);
@@ -411,9 +463,11 @@ function decideRemedy(
   }
   const sick = inOrder(view, due).filter(({ memberId }) => {
     const member = memberById(view.state, memberId);
-    // No standby streams from a primary that is failing, and the failover needs them.
+    // A running standby is not restarted while the primary is failing: it cannot stream then anyway, and the
+    // failover needs it.
     const mayBeNeeded = memberId === reign.primaryId || (isFailing && heardStandby(view, memberId) !== null);
-    // A pause is no sickness, and a restart ends it: that needs a request for this member alone.
+    // Paused replay is not a fault, and a restart would resume it. So such a standby is restarted only if the
+    // request names no other member.
     const isPaused = heardStandby(view, memberId)?.isPaused === true && restart.targets.length > 1;
     return member !== undefined && !mayBeNeeded && !isPaused && whyNotBack(view, reign, member) !== null;
   });
@@ -450,7 +504,10 @@ function limitsOf(view: ClusterView, id: MemberId): ServerLimits | null {
   return view.observations.get(id)?.status.limits ?? null;
 }
 
-/** Whether the member still has to restart: the same instance runs as at the request, or a restart would apply a pending parameter. */
+/**
+ * Checks whether the member still has to restart: it runs the same server instance as at the time of the
+ * request, or a restart would apply a pending parameter.
+ */
 function isDue(
   view: ClusterView,
   reign: Reign,
@@ -462,17 +519,24 @@ function isDue(
   if (member === undefined || member.isLeaving || status === undefined) return false;
   if (status.instance === instance && !isPendingOnly) return true;
   const pending = restarts === 0 ? (status.pendingRestart ?? []) : limitsIn(status);
-  // No restart here lowers the limits of a source.
+  // A standby cluster needs no second restart, because none of its restarts lowers the standby limits of its
+  // source.
   const restartsMax = view.state.following == null ? RESTARTS_MAX : 1;
   return restarts < restartsMax && wouldHelp(view, reign, memberId, { ...status, pendingRestart: pending });
 }
 
-/** After its restart only these can still be pending, because of the primary's value. */
+/**
+ * Returns the standby limits among a member's pending parameters. Only they can still be pending after its
+ * restart, because of the primary's higher value.
+ */
 function limitsIn({ pendingRestart = [] }: MemberStatus): readonly string[] {
   return pendingRestart.filter(isStandbyLimit);
 }
 
-/** Whether a restart would apply a pending parameter. A shared limit cannot become less than the primary's. */
+/**
+ * Checks whether a restart would apply a pending parameter. On a standby, a standby limit cannot fall below
+ * the value with which the primary runs.
+ */
 function wouldHelp(view: ClusterView, reign: Reign, id: MemberId, status: MemberStatus): boolean {
   const { pendingRestart = [], limits } = status;
   const others = pendingRestart.filter((name) => !isStandbyLimit(name));
@@ -486,13 +550,16 @@ function wouldHelp(view: ClusterView, reign: Reign, id: MemberId, status: Member
   });
 }
 
-/** Whether a restart of the primary would lower a shared limit. */
+/** Checks whether a restart of the primary would lower a standby limit, such as `max_connections`. */
 export function shrinks(view: ClusterView, reign: Reign): boolean {
   const limits = limitsOf(view, reign.primaryId);
   return limits !== null && STANDBY_LIMITS.some((name) => limits[name].wanted < limits[name].running);
 }
 
-/** A standby whose replay would stop when the primary starts with its new limits. Null: there is none. */
+/**
+ * Returns a message about a standby whose replay would stop if the primary started with its new standby
+ * limits. Null if there is no such standby.
+ */
 function standbyWithLess(view: ClusterView, reign: Reign): string | null {
   const wanted = limitsOf(view, reign.primaryId);
   for (const { id, name } of runningDataMembers(view.state)) {
@@ -505,7 +572,10 @@ function standbyWithLess(view: ClusterView, reign: Reign): string | null {
   return null;
 }
 
-/** The most likely successor comes last. So does the head, whose restart interrupts the stream of all others. */
+/**
+ * Sorts the members into the order of their restarts. The most likely successor comes last. In a standby
+ * cluster the standby leader does, because its restart interrupts the streams of all others.
+ */
 function inOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly RestartTarget[] {
   const isHead = ({ memberId }: RestartTarget) => Number(memberId === view.state.following?.headId);
   return targets
@@ -537,23 +607,26 @@ function restartStandby(
   return begin(view, restart, memberId, "standby", reign);
 }
 
-/** Commits go on now, and would not without this standby. */
+/** Checks whether commits succeed now, but would stall without this standby. */
 function wouldStall(view: ClusterView, reign: Reign, id: MemberId): boolean {
   const ids = acknowledging(view, reign);
   return ids.includes(id) && ids.length === reign.cohort.k;
 }
 
-/** The standbys of the cohort that stream from the primary. */
+/** Returns the synchronous standbys that are streaming from the primary. */
 export function acknowledging(view: ClusterView, reign: Reign): readonly MemberId[] {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   return primary?.kind === "primary" ? streamingOf(view.state, reign.cohort, primary) : [];
 }
 
 /**
- * By a switchover if another member can take over: it already runs with the new values, and clients notice only the switchover. In
- * place if a limit is lowered (every standby still has the higher value), if nobody can take over, or if that would lose rows or slots.
+ * Restarts the primary, by a switchover if another member can take over: that member already runs with the
+ * new values, and clients notice only the switchover. The strategy `auto` restarts in place instead if a
+ * standby limit is lowered (every standby still has the higher value), if no member can take over, or if a
+ * switchover would lose rows or slots.
  *
- * @param isSick its price may never be known, so only a known loss keeps it in place.
+ * @param isSick is true if the primary is unhealthy. The impact of a switchover may then never become known,
+ * so only a known loss prevents the switchover.
  */
 function restartPrimary(
   view: ClusterView,
@@ -581,7 +654,8 @@ function restartPrimary(
     return strategy === "auto"
       ? begin(view, restart, primaryId, "in-place", reign)
       : end(restart, "failed", `no standby can take over: ${why}`);
-  // Nobody has read the price of a window's restart: it fails rather than lose something.
+  // No operator has reviewed the impact of a restart that the maintenance window started, so such a restart
+  // fails rather than lose rows or slots.
   if (strategy === "auto" && (restart.isOfWindow === true || canStayInPlace(view, reign))) {
     const facts = lookedFacts(view, restartKey(view));
     if (facts === null) return hold("restart-pricing");
@@ -592,7 +666,7 @@ function restartPrimary(
   return handOver(view, reign, { id, targetId: target.id, reason: "restart-by-switchover" }, giveUp);
 }
 
-/** The operation's log says once why there is no switchover. */
+/** Restarts the primary in place, after logging once in the operation why there is no switchover. */
 function stayInPlace(
   view: ClusterView,
   reign: Reign,
@@ -625,7 +699,10 @@ function begin(
   );
 }
 
-/** Every member of the restart has had its turn, and is back. The health of others is none of its business then. */
+/**
+ * Checks whether every member of the restart has been restarted and is back. The health of the other members
+ * does not matter then.
+ */
 function isComplete(view: ClusterView, reign: Reign, restart: PlannedRestart): boolean {
   return restart.targets.every((target) => {
     const member = memberById(view.state, target.memberId);
@@ -634,7 +711,7 @@ function isComplete(view: ClusterView, reign: Reign, restart: PlannedRestart): b
   });
 }
 
-/** Those whose server is another one than at the request. */
+/** Returns a sentence that names the members whose server instance has changed since the request. */
 function whoWasRestarted(view: ClusterView, { targets }: PlannedRestart): string {
   const names = targets
     .filter(
@@ -644,7 +721,10 @@ function whoWasRestarted(view: ClusterView, { targets }: PlannedRestart): string
   return `PostgreSQL has been restarted on ${names.join(", ") || "no member"}`;
 }
 
-/** Nobody is left to restart. That is a success only if no value waits any more. */
+/**
+ * Finishes the operation when no member is left to restart. It succeeds only if no parameter is still
+ * pending.
+ */
 function conclude(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
   const waiting = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];

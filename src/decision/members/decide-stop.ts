@@ -1,6 +1,7 @@
 /**
- * Decides about members whose PostgreSQL operators stop or start: the switchover before a primary stops, and the end of each operation.
- * The cohort lets go of the member by `decide-cohort.ts`, and the member itself stops its server (`decide-member.ts`).
+ * Decides the leader's part when an operator stops or starts a member's PostgreSQL: the switchover before a
+ * primary stops, and the completion of each operation. `decide-cohort.ts` takes the member out of the
+ * synchronous standbys, and the member stops its server itself (`decide-member.ts`).
  */
 
 import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
@@ -17,12 +18,17 @@ import { handOver } from "../failover/hand-over.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotFollowing } from "../site/back-in-service.ts";
 
-/** A member that says nothing for so long stops its PostgreSQL when it is back. */
+/**
+ * How long a stop waits for an unresponsive member. The operation then succeeds, and the member stops its
+ * PostgreSQL when it is back.
+ */
 const SILENT_MS_MAX = 10_000;
 
 /**
- * @param otherwise the leader's decision without this. A switchover waits while that is a hold with a problem.
- * @returns null if nothing is due, or if `otherwise` is the better answer.
+ * Decides the next step of a running stop or start.
+ * @param otherwise is the leader's decision without these operations. A switchover waits while that decision
+ * is a hold for a problem.
+ * @returns null if nothing is due, or if `otherwise` should apply.
  */
 export function decideStop(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { operations } = view.state;
@@ -51,7 +57,8 @@ interface Stop {
 function decideStopping(view: ClusterView, reign: Reign, stop: Stop): ClusterDecision | null {
   const { operation, member } = stop;
   if (reign.primaryId === member.id) return stopPrimary(view, reign, stop);
-  // It is about to hand the leadership over, and the next leader ends this.
+  // A leader whose host goes into maintenance mode is about to transfer the leadership, and the next leader
+  // completes the operation.
   const isLeader = member.id === view.selfId && isHostAway(view.state, member.id) && hasOtherVoter(view);
   if (isLeader) return null;
   const isStopped = statusIfHeard(view, member.id)?.reason === "stopped-by-operator";
@@ -66,7 +73,10 @@ function hasOtherVoter(view: ClusterView): boolean {
   return view.voterIds.some((id) => id !== view.selfId && isHeard(view, id) && !isHostAway(view.state, id));
 }
 
-/** The primary stops only after another member has taken over. That is tried once in an epoch. */
+/**
+ * Switches over, because the primary stops only after another member has taken over. The switchover is
+ * attempted once per epoch.
+ */
 function stopPrimary(
   view: ClusterView,
   reign: Reign,
@@ -91,7 +101,11 @@ function stopPrimary(
   return handOver(view, reign, { id, targetId: target.id, reason: "stop-by-switchover" }, giveUp);
 }
 
-/** The replay before a member streams grows with the WAL that it has missed. `decide-overdue.ts` ends a start that stands still. */
+/**
+ * Completes a start once the member is back in service. There is no timeout here, because the replay before a
+ * member streams grows with the WAL that it has missed. `decide-overdue.ts` fails a start that makes no
+ * progress.
+ */
 function decideStarting(
   view: ClusterView,
   reign: Reign,

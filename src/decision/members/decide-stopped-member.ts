@@ -1,4 +1,4 @@
-/** What a member does whose PostgreSQL an operator has stopped (`roadmap/0017-upstreams.md`). */
+/** Plans what a member does when an operator has stopped its PostgreSQL (`roadmap/0017-upstreams.md`). */
 import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
@@ -6,8 +6,11 @@ import { drainFirst } from "../pooler/planned-stop.ts";
 import { checkpointFirst, stopStandby } from "./planned-stops.ts";
 
 /**
- * An operator stopped this member. Null: nobody did, or it still runs because a commit may rest on it. Until the stop has ended, that is
- * also the case while the epoch is not settled: a former primary may be the only other member with a commit.
+ * Returns the plan of a member that an operator has stopped.
+ *
+ * Returns null if it was not stopped, or if its server must keep running because a commit may depend on it.
+ * While the stop operation is running, the server also keeps running until the epoch is settled
+ * (`isSettled`), because a former primary may be the only other member that has some commit.
  */
 export function decideStoppedMember(view: MemberView): Plan | null {
   const { state, selfId, postgres, isBeingStarted } = view;
@@ -24,7 +27,7 @@ export function decideStoppedMember(view: MemberView): Plan | null {
   return wait("stopped-by-operator", stopped.reason ?? null);
 }
 
-/** Every acknowledged commit is on the primary and on standbys of its present cohort. */
+/** Checks whether every acknowledged commit is on the primary and on its current synchronous standbys. */
 export function isSettled(reign: Reign | null): boolean {
   if (reign === null || reign.fence !== null) return false;
   return reign.pendingCohort === null && reign.inheritedRules.length === 0;

@@ -1,8 +1,10 @@
 /**
- * Decides whether a pending restart begins in the maintenance window, and notes why it has not (`roadmap/0011`).
+ * Decides whether a pending restart starts in the maintenance window, and records why it has not
+ * (`roadmap/0011`).
  *
- * Windows go by the leader's wall clock, because people set them by such a clock. Only an open window counts, so one that passed without
- * a leader, or that the clock jumped over, is not made up.
+ * Windows follow the leader's wall clock, because operators define them in wall-clock time. Only a window
+ * that is open now is used. A window that passed without a leader, or that the clock jumped over, is not made
+ * up for.
  */
 
 import type { Member } from "../../cluster/member.ts";
@@ -24,15 +26,23 @@ import type { Reason } from "../reasons.ts";
 import { acknowledging, SICK_MS_MIN, whyNotNow, whyRestartIsRisky } from "./decide-restart.ts";
 import { whyNotUnattended } from "./unattended.ts";
 
-/** Members report a pending restart at different times, and the order of the restarts depends on all of them. */
+/**
+ * How long the leader waits after it first sees a pending restart. Members report it at different times, and
+ * the order of the restarts depends on all their reports.
+ */
 export const SPREAD_MS = 3_000;
-/** An obstacle that comes and goes must not fill the log. */
+/**
+ * The shortest time between two records of an obstacle, so that one that comes and goes does not fill the
+ * Raft log.
+ */
 export const NOTES_APART_MS = 5_000;
 const WHY_MAX = 1_000;
 
 /**
- * @param otherwise the leader's decision without the window.
- * @returns null if there is nothing to begin or to note. It never holds, so the leader rests while a restart waits.
+ * Starts a restart in the maintenance window, or updates the record of the pending restart.
+ * @param otherwise is the leader's decision without the window.
+ * @returns null if there is nothing to start or to record. The result is never a hold, so the leader stays
+ * idle while a restart waits for its window.
  */
 export function decideWindow(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { spec, windows, restart } = view.state;
@@ -40,7 +50,7 @@ export function decideWindow(view: ClusterView, otherwise: ClusterDecision): Clu
   if (maintenance?.restartPending !== true || windows === undefined) return null;
   const reign = reignFollowedBy(view.state);
   if (reign === null) return null;
-  // A failover has the log to itself.
+  // Nothing is proposed at the start of a failover, so that the failover has the Raft log to itself.
   const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < SICK_MS_MIN;
   if (isFailingOver || otherwise.kind !== "hold" || restart?.isOfWindow === true) return null;
   const { pending } = windows;
@@ -58,7 +68,10 @@ function waits({ observations }: ClusterView, { id }: Member): boolean {
   return (observations.get(id)?.status.pendingRestart ?? []).length > 0;
 }
 
-/** A server that has not been looked at yet reports no pending restart either. */
+/**
+ * Checks whether every member has reported its parameters. A server that has not been probed yet shows no
+ * pending restart, even if it has one.
+ */
 function haveAllReported(view: ClusterView): boolean {
   return runningDataMembers(view.state).every(({ id }) => statusIfHeard(view, id)?.limits !== undefined);
 }
@@ -75,11 +88,12 @@ function decideOpen(
   pending: PendingRestart,
 ): ClusterDecision | null {
   const { state, nowWallMs } = view;
-  // The clock may have been set back since.
+  // The absolute difference is used, because the clock may have been set back since `atMs`.
   const isRecent = (atMs: number, withinMs: number) => Math.abs(nowWallMs - atMs) < withinMs;
   if (startMs === null || startMs <= (state.windows?.afterMs ?? startMs)) return null;
   if (isRecent(pending.sinceMs, SPREAD_MS)) return null;
-  // So long a member that is gone, such as the former leader, still counts as heard.
+  // For one heartbeat timeout after an election, a member that is gone, such as the former leader, still
+  // counts as responsive.
   if (view.nowMs - view.leadingSinceMs < state.spec.timing.suspectMs) return null;
   const why = whyWait(view, reign, otherwise)?.replace(/\.$/, "");
   if (why === undefined) return begin(view, startMs);
@@ -89,7 +103,10 @@ function decideOpen(
   return note(view, { ...pending, waited: { startMs, why, atMs: nowWallMs } }, "window-waiting");
 }
 
-/** With the checks of `guacamole restart --pending-only`. Null: the restart may begin. */
+/**
+ * Returns why the restart must wait, or null if it may start. The checks include those of `guacamole restart
+ * --pending-only`.
+ */
 function whyWait(view: ClusterView, reign: Reign, otherwise: ClusterDecision): string | null {
   const { state, observations } = view;
   const obstacle = whyNotUnattended(view, null) ?? whyNotNow(view, reign, otherwise);
@@ -129,7 +146,7 @@ function begin(view: ClusterView, startMs: number): ClusterDecision {
   );
 }
 
-/** Notes the last window that has ended while the restart was pending. */
+/** Records the last window that has closed while the restart was pending. */
 function decideMissed(
   view: ClusterView,
   spec: MaintenanceSpec,
@@ -144,7 +161,10 @@ function decideMissed(
   return note(view, { ...pending, missed }, "window-missed");
 }
 
-/** Null: that window owed no restart, because it became pending too late. */
+/**
+ * Returns why the restart did not take place in the window that opened at `startMs`. Null if that window does
+ * not count as missed, because the restart became pending too late.
+ */
 function whyMissed(
   { state }: ClusterView,
   { afterMs, operationId }: WindowRecord,
@@ -153,7 +173,7 @@ function whyMissed(
 ): string | null {
   if (startMs < afterMs) return null;
   const operation = state.operations.find(({ id }) => id === operationId);
-  // A member that takes long holds a restart beyond its own window.
+  // With a slow member, the restart of an earlier window may have lasted into this window.
   const hasLasted = (operation?.finishedAtMs ?? 0) > startMs && waited?.startMs !== startMs;
   if (operationId !== undefined && (startMs === afterMs || hasLasted)) {
     const isLater = operation?.status === "succeeded" || (operation?.finishedAtMs ?? sinceMs) < sinceMs;

@@ -1,8 +1,10 @@
 /**
- * A primary that runs while its group is recovered (`cluster/members/recover-group.ts`). It needs the new epoch like any survivor, but a restart as a
- * standby would empty its unlogged tables. So it is appointed as it is, and only its supervisor's books change: the epoch gets another number.
+ * Lets a primary keep running while its Raft group is recovered (`cluster/members/recover-group.ts`).
  *
- * It needs no pledge to show the end of its WAL, because nobody is compared with it.
+ * The primary needs the new epoch like any survivor, but a restart as a standby would empty its unlogged
+ * tables. So it is chosen as successor while it runs, and only its supervisor's records change: the epoch
+ * gets a new number. It needs no pledge to fix the end of its WAL, because no other member is compared with
+ * it.
  */
 
 import { endsFor } from "../../cluster/members/recover-group.ts";
@@ -20,12 +22,21 @@ type SurvivorView = Pick<
   "state" | "selfId" | "postgres" | "promises" | "isRestored" | "hasStandbySignal" | "unansweredMs"
 >;
 
-/** As after any appointment with nobody else there: commits wait until the cohort is adapted to the members. */
+/**
+ * The synchronous standbys of the new epoch. As after any promotion without other members, commits wait until
+ * the leader has adapted the synchronous standbys to the members.
+ */
 const NOBODY_YET: Cohort = { standbyIds: [], k: 1 };
-/** A busy primary may not answer its member's first looks. After this time it is restarted like any other survivor. */
+/**
+ * How long a busy primary may leave its member's first probes unanswered. After that it is restarted like any
+ * other survivor.
+ */
 const UNANSWERED_MS_MAX = 30_000;
 
-/** The leader's part, for an epoch that is ending. Null: the usual steps apply. */
+/**
+ * Decides the leader's part for an epoch that a recovery is ending: it chooses the running primary as its own
+ * successor. Returns null if the usual steps of a failover apply.
+ */
 export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDecision | null {
   const memberId = reign.fence?.preferredId ?? null;
   if (memberId === null || !endsFor(reign, memberId) || !isHeard(view, memberId)) return null;
@@ -34,7 +45,8 @@ export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDec
   const { postgres, promises } = status;
   const isOurs = postgres.kind === "primary" && postgres.systemIdentifier === view.state.systemIdentifier;
   if (!isOurs || !mayGoOn(status)) {
-    // The state is older than the data: others were primary since, and this member may lack their commits.
+    // If the data is of a later epoch than the state knew, other members have been primary since, and this
+    // member may lack their commits.
     const isOutdated = reign.knownEpoch !== undefined && promises.walEpoch > reign.knownEpoch;
     return isOutdated ? hold("reign-abandoned", memberName(view.state, memberId)) : null;
   }
@@ -45,7 +57,8 @@ export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDec
       memberId,
       previousEpoch: reign.epoch,
       cohort: isLeased(view.state.spec) ? LEASED_COHORT : NOBODY_YET,
-      // As at its promotion. Its present position may not be on its disk yet.
+      // The position is that of the server's promotion, because its current position may not be on its disk
+      // yet.
       position: began === undefined ? null : { timeline: began.timeline, lsn: began.endLsn },
       timelines: promises.timelines,
       reason: "recovered",
@@ -56,7 +69,10 @@ export function decideAfterRecovery(view: ClusterView, reign: Reign): ClusterDec
   );
 }
 
-/** The member's part. It comes before pledges, which would end the server. Null: the usual steps apply. */
+/**
+ * Plans the member's part, which keeps the primary running. It must be checked before pledging, because a
+ * pledge would stop the server. Returns null if the usual steps apply.
+ */
 export function decideGoingOn(view: SurvivorView): Plan | null {
   const { state, selfId, postgres, promises } = view;
   const { reign } = state;
@@ -69,7 +85,8 @@ export function decideGoingOn(view: SurvivorView): Plan | null {
     last.from === promises.walEpoch;
   if (!isAppointed && !endsFor(reign, selfId)) return null;
   if (postgres.kind === "primary" && isAppointed) {
-    // To a primary this only records the epoch. If it is to acknowledge alone, it gets its lease before that is configured.
+    // On a running primary, `promote` only records the new epoch. No lease is needed yet: a primary that is
+    // to commit without standbys gets its lease before that is configured.
     const { epoch, timelines } = reign;
     return act("primary-goes-on", { kind: "promote", epoch, timelines, needsLease: false });
   }
@@ -80,7 +97,10 @@ export function decideGoingOn(view: SurvivorView): Plan | null {
   return postgres.kind === "primary" || isBusy ? wait("primary-goes-on", null, "soon") : null;
 }
 
-/** Its data is what its supervisor has recorded, and it has not promised that its epoch is over. */
+/**
+ * Checks whether the server may continue as primary: its data is what its supervisor has recorded, and it has
+ * not pledged to end its epoch.
+ */
 function mayGoOn({ promises, isRestored }: { promises: FencingState; isRestored?: boolean }): boolean {
   return isRestored !== true && promises.pledgedEpoch < promises.walEpoch;
 }

@@ -1,14 +1,14 @@
-/** What a member does that is being removed. */
+/** Plans what a member does while it is being removed from the cluster. */
 import { isNamedByReign, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
-/** This member is being removed, and no commit waits for it any more. */
+/** Checks whether this member is being removed, and no commit depends on it any more. */
 export function isReleased({ state, selfId }: MemberView): boolean {
   return memberById(state, selfId)?.isLeaving === true && !isNamedByReign(state, selfId);
 }
 
-/** Stops PostgreSQL, so that nobody reads old data from it. The data directory stays. */
+/** Stops PostgreSQL, so that nobody reads outdated data from it. The data directory stays. */
 export function decideLeaving({ postgres }: MemberView): Plan {
   const isUp =
     postgres.kind === "standby" || postgres.kind === "starting" || postgres.kind === "unresponsive";

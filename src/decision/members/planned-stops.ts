@@ -1,6 +1,7 @@
 /**
- * How a member stops its server for a planned restart or a switchover. These are remedies too, so they need nothing of the server: the
- * supervisor stops it by signals, and the checkpoint before that is only an attempt.
+ * Plans how a member stops its server for a planned restart or a switchover. Both also serve as remedies for
+ * an unhealthy server, so they must work without its cooperation: the supervisor stops the server with
+ * signals, and the preceding checkpoint is only an attempt.
  */
 import { isOpen } from "../../cluster/observation.ts";
 import { type Reign, restartStepOf } from "../../cluster/state.ts";
@@ -11,20 +12,24 @@ import { type Action, act, type Plan } from "../plan.ts";
 import { drainFirst } from "../pooler/planned-stop.ts";
 
 /**
- * How long a clean shutdown may stand still before it becomes an immediate one. A switchover goes on as an ordinary failover then, and a primary
- * is not restarted in place. Beside an older supervisor or leader the whole shutdown gets this time.
+ * How long a clean shutdown may make no progress before it becomes an immediate shutdown. A switchover then
+ * continues as an ordinary failover, and a primary is not restarted in place. With an older supervisor or
+ * leader, these times limit the whole shutdown.
  */
 const STOP_STILL_MS = { handOver: 3_000, inPlace: 5_000, standby: 20_000 } as const;
-/** The same for the checkpoint before it, which is left out then. */
+/** How long the checkpoint before a shutdown may make no progress before it is skipped. */
 const CHECKPOINT_STILL_MS = 10_000;
-/** For the whole checkpoint, beside an older supervisor or leader. */
+/** The limit on the whole checkpoint, for an older supervisor or leader that does not track its progress. */
 export const UNWATCHED_CHECKPOINT_MS = { primary: 120_000, standby: 30_000 } as const;
-/** For whatever is asked of a server that does not answer its member. */
+/** The timeout for a checkpoint or a clean shutdown of a server that does not answer its member. */
 const SICK_MS_MAX = 3_000;
 
 type Watching = Pick<MemberView, "state" | "tellsHeadway">;
 
-/** An older supervisor sees no advance, and an older leader would give up on a member that reports one. */
+/**
+ * Checks whether timeouts can count from the last progress. An older supervisor detects no progress, and an
+ * older leader would give up on a member even though it reports progress.
+ */
 function isWatched({ state, tellsHeadway }: Watching): boolean {
   return tellsHeadway === true && state.featureLevel >= 7;
 }
@@ -33,12 +38,18 @@ function limitOf(view: Watching, stop: keyof typeof STOP_STILL_MS) {
   return { withinMs: STOP_STILL_MS[stop], ...(isWatched(view) ? ({ whileAdvancing: true } as const) : {}) };
 }
 
-/** With a restartpoint: without one it would have to replay more WAL after its start. */
+/**
+ * Returns the action that stops a standby cleanly. That writes a restartpoint, without which the standby
+ * would have more WAL to replay at its next start.
+ */
 export function stopStandby(view: Watching): Action {
   return { kind: "stop", mode: "fast", ...limitOf(view, "standby") };
 }
 
-/** Makes the shutdown short. The shutdown follows also if it fails, or stands still. */
+/**
+ * Returns the checkpoint that precedes a shutdown to make it short. The shutdown follows even if the
+ * checkpoint fails or makes no progress.
+ */
 export function checkpointFirst(view: Watching & Pick<MemberView, "postgres">): Action {
   if (!isOpen(view.postgres)) return { kind: "checkpoint", attemptMs: SICK_MS_MAX };
   if (isWatched(view)) return { kind: "checkpoint", attemptMs: CHECKPOINT_STILL_MS, whileAdvancing: true };
@@ -46,7 +57,10 @@ export function checkpointFirst(view: Watching & Pick<MemberView, "postgres">): 
   return { kind: "checkpoint", attemptMs: UNWATCHED_CHECKPOINT_MS[role] };
 }
 
-/** It is this member's turn in a planned restart, and the server to restart still runs. */
+/**
+ * Checks whether the current step of a planned restart is this member's, and the server instance to restart
+ * is still running.
+ */
 export function isToRestart(
   { state, selfId, instance }: MemberView,
   method: "standby" | "in-place",
@@ -56,7 +70,10 @@ export function isToRestart(
   return method === "standby" || step.epoch === state.reign?.epoch;
 }
 
-/** A standby that answers. It follows at once only if it has followed this epoch before. */
+/**
+ * Plans the restart of a responsive standby. It starts with the primary as its upstream only if it has
+ * already followed this epoch.
+ */
 export function restartStandby(view: MemberView, reign: Reign): Plan {
   const { walEpoch, pledgedEpoch } = view.promises;
   const mayFollow = walEpoch === reign.epoch && pledgedEpoch < reign.epoch;
@@ -64,7 +81,7 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
   return act(
     "restarting",
     checkpointFirst(view),
-    // No failover waits for a pooler.
+    // The pooler is not drained during a failover, which must not wait for it.
     ...(reign.fence === null && isToRestart(view, "standby") ? drainFirst(view) : []),
     stopStandby(view),
     { kind: "configure", ...reignOf(reign), settings },
@@ -72,23 +89,34 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
   );
 }
 
-/** A standby that is `starting` or `unresponsive`. It is started again like any that does not run. */
+/**
+ * Plans the stop of a standby that is `starting` or `unresponsive`. Afterwards it is started like any other
+ * stopped standby.
+ */
 export function stopSickStandby(): Plan {
   return act("restarting", { kind: "stop", mode: "fast", withinMs: SICK_MS_MAX });
 }
 
-/** For the server that reigns, whether it answers or not. Null: no switchover has begun. */
+/**
+ * Plans the primary's part of a switchover, whether or not its server responds. Returns null if no switchover
+ * has started in this epoch.
+ */
 export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null {
   if (view.state.switchover?.epoch !== epoch) return null;
-  // `pg_upgrade` refuses a logical slot whose consumer has not confirmed everything.
+  // `pg_upgrade` refuses a logical slot whose consumer has not confirmed all WAL, so the stop waits for the
+  // consumers.
   const isUpgrade = view.state.upgrade?.operationId === view.state.switchover.operationId;
   const consumers = isUpgrade ? ({ awaitsConsumers: true } as const) : {};
-  // With the pledge the last checkpoint proves which standbys have everything, without asking others.
+  // After the pledge, the shutdown checkpoint is the primary's last record. That proves which standbys have
+  // all WAL, without asking the other standbys.
   const stop: Action = { kind: "stop", mode: "fast", ...limitOf(view, "handOver"), ...consumers };
   return act("handing-over", checkpointFirst(view), ...drainFirst(view), stop, { kind: "pledge", epoch });
 }
 
-/** The same. Null: it is not to be restarted. */
+/**
+ * Plans the primary's restart in place, whether or not its server responds. Returns null if it is not due for
+ * such a restart.
+ */
 export function decideRestartInPlace(view: MemberView, { epoch }: Reign): Plan | null {
   if (!isToRestart(view, "in-place")) return null;
   return act("restarting", checkpointFirst(view), ...drainFirst(view), {

@@ -3,21 +3,31 @@ import type { RestartStep } from "../../cluster/members/restart.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import { advancedAtMs } from "../../cluster/status/headway.ts";
 
-/** When the leader first saw the present step of a planned restart, and the missing server, by its monotonic clock. */
+/**
+ * What the leader has observed of the current step of a planned restart. All times are by its monotonic
+ * clock.
+ */
 export interface RestartSeen {
-  /** Identifies the step. Null: there is none. */
+  /** Identifies the step by its member and server instance. Null if no step is in progress. */
   readonly step: string | null;
+  /** When the leader first saw the step. */
   readonly sinceMs: number;
-  /** Null: the old server instance still runs. */
+  /**
+   * When the leader first saw that the old server instance was gone. Null while that instance is still
+   * running.
+   */
   readonly downSinceMs: number | null;
-  /** When its checkpoint, shutdown or start last advanced. Absent: its member has told of no advance. */
+  /**
+   * When the server's checkpoint, shutdown or start last made progress. Absent if its member has reported no
+   * progress.
+   */
   readonly advancedAtMs?: number;
 }
 
-/** A leader that has seen nothing yet. */
+/** The value for a leader that has observed no step yet. */
 export const NO_RESTART_SEEN: RestartSeen = { step: null, sinceMs: 0, downSinceMs: null };
 
-/** Updates the record. */
+/** Updates what the leader has observed of the current step from the members' latest statuses. */
 export function seeRestart(
   seen: RestartSeen,
   step: RestartStep | null,
@@ -37,7 +47,7 @@ export function seeRestart(
   };
 }
 
-/** The times from which limits count: each advance moves them. */
+/** Returns the times from which the step's timeouts count. Each report of progress moves them forward. */
 export function fromLastAdvance(seen: RestartSeen): Pick<RestartSeen, "sinceMs" | "downSinceMs"> {
   const { sinceMs, downSinceMs, advancedAtMs: atMs = sinceMs } = seen;
   return { sinceMs: atMs, downSinceMs: downSinceMs === null ? null : Math.max(downSinceMs, atMs) };

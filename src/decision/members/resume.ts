@@ -1,9 +1,12 @@
 /**
- * A primary that has ended cleanly, and whose epoch nobody has fenced, starts again as the primary of that epoch: the second half of a
- * restart in place. A start as a standby would empty its unlogged tables.
+ * Decides whether a primary that has shut down cleanly may resume, that is, start again as the primary of the
+ * same epoch. This is the second half of a restart in place, and it is possible only while nobody has fenced
+ * the epoch. A start as a standby would empty the primary's unlogged tables.
  *
- * It writes on where it ended, on the same timeline. So this must be the newest state that its data ever had, and not a snapshot. The log
- * allows each clean end once, to one process, and no standby may have WAL beyond it. Whatever speaks against it leaves an ordinary failover.
+ * A resumed primary continues its WAL from the shutdown checkpoint, on the same timeline. So its data must be
+ * in the newest state that it ever had, and not be restored from a volume snapshot. For this reason the Raft
+ * log allows a start from each shutdown checkpoint only once, and to one member process, and no standby may
+ * have WAL beyond that checkpoint. If any check fails, an ordinary failover follows.
  */
 
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
@@ -30,17 +33,27 @@ import { STANDBY_RECOVERY_MS_MAX, STANDBY_START_MS_MAX } from "../failover/recov
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
-/** For a shutdown or a start that runs, and shows no progress. */
+/** How long the leader waits for a shutdown or a start that is under way but shows no progress. */
 const UNDER_WAY_MS_MAX = 30_000;
-/** For a start to begin, also with less patience: it may need a lease first. */
+/**
+ * The least time that the leader waits for an allowed start to begin, even with a shorter heartbeat timeout.
+ * The primary may have to get a lease first.
+ */
 const BEGIN_MS_MIN = 5_000;
-/** For the standbys to connect after the start. */
+/**
+ * How long the leader waits for the standbys to connect to a resumed primary, counted from when the start was
+ * allowed.
+ */
 const CONNECT_MS_MAX = 3_000;
 
-/** The member's part, for a server that is stopped. Null: the usual steps apply. */
+/**
+ * Decides the member's part of a resume, for its own stopped server: wait for the leader's permission, and
+ * then start as primary. Returns null if the server cannot resume, so that the usual steps apply.
+ */
 export function decideOwnResume(view: MemberView, reign: Reign): Plan | null {
   const { state, selfId, postgres, promises } = view;
-  // Supervisors know both since the same release.
+  // A supervisor that reports PostgreSQL's progress can also resume a stopped primary, because both came with
+  // the same release.
   if (state.featureLevel < 7 || view.tellsHeadway !== true || view.needsClone !== null) return null;
   if (postgres.kind !== "stopped" || postgres.isFinal !== true || view.hasStandbySignal) return null;
   if (!isItsEpoch(reign, { memberId: selfId, promises })) return null;
@@ -55,18 +68,27 @@ export function decideOwnResume(view: MemberView, reign: Reign): Plan | null {
   );
 }
 
+/**
+ * Checks whether the member is the promoted primary of this epoch, has this epoch's WAL, and has not given
+ * the epoch up.
+ */
 function isItsEpoch(reign: Reign, status: Pick<MemberStatus, "memberId" | "promises">): boolean {
   return reign.lineage !== null && status.promises.walEpoch === reign.epoch && isReigning(reign, status);
 }
 
+/**
+ * Checks whether the Raft log has an unused permission for this member process to start from the checkpoint
+ * at `fromLsn`.
+ */
 function isAllowed({ resume }: Reign, bootId: string | undefined, fromLsn: Lsn): boolean {
   return resume?.isUsed === false && resume.bootId === bootId && resume.fromLsn === fromLsn;
 }
 
 /**
- * The leader's part, for a primary that counts as lost.
+ * Decides the leader's part of a resume, for a primary that is judged to be lost.
  *
- * @returns a sentence: the epoch ends although the primary has ended cleanly, and this is why. Null: the usual steps apply.
+ * @returns a command or a hold; or a sentence that explains why the epoch ends although the primary has shut
+ * down cleanly; or null if the usual steps apply.
  */
 export function decideResume(view: ClusterView, reign: Reign, lost: Lost): ClusterDecision | string | null {
   if (view.state.featureLevel < 7) return null;
@@ -86,7 +108,7 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
   if (status.reason !== "ended-cleanly" || !isOfEpoch) return null;
   if (status.ending !== undefined)
     return hasSuccessor(view, reign) ? null : hold("primary-ended", memberName(view.state, reign.primaryId));
-  // Whoever stops the server beside its running member does not want it back at once.
+  // Somebody who stops the server while its member is running does not want the server to come back at once.
   const wasStopped = status.afterCleanStopMs === undefined && lost.reason !== "lease-ended";
   const isPaused = (view.state.pauses ?? []).length > 0;
   if (wasStopped && (isPaused || hasSuccessor(view, reign))) return null;
@@ -94,7 +116,11 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
   return typeof objection === "string" ? `the primary had shut down cleanly, but ${objection}` : objection;
 }
 
-/** @returns a clause on why not. */
+/**
+ * Checks that the primary's data is in its newest state, and then proposes `allow-resume`. The leader holds
+ * while it waits for the standbys' WAL positions.
+ * @returns that decision, or a clause that says why the primary must not resume.
+ */
 function allow(
   view: ClusterView,
   reign: Reign,
@@ -104,7 +130,8 @@ function allow(
   const { resume, epoch } = reign;
   if (status.mayStartAlone === true && (reign.pendingCohort ?? reign.cohort).k > 0)
     return "its version of PostgreSQL may acknowledge commits without a synchronous standby just after a start";
-  // After a crash that looks like a clean end beyond all standbys. They would be cloned, and lose the commits that only they have.
+  // `pg_resetwal` makes a crash look like a clean shutdown beyond the WAL of all standbys. The standbys would
+  // be cloned, and lose the commits that only they have.
   if (status.reach?.isReset === true && standbysOf(view, reign).length > 0)
     return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
   if (hasRunSince(reign, fromLsn)) return "it has run again since that shutdown";
@@ -113,7 +140,9 @@ function allow(
     ({ id }) => id !== reign.primaryId && isBeyond(view.observations.get(id)?.status, status, reign, endLsn),
   );
   if (further !== undefined) return `${further.name} has WAL beyond that shutdown at ${formatLsn(endLsn)}`;
-  // An earlier process may have started it unseen. Then only the standbys can tell, all of them.
+  // If a start from this checkpoint was allowed before, an earlier member process may have started the server
+  // unnoticed. Only the standbys' WAL can reveal that, so all standbys are asked, and not only the
+  // synchronous ones.
   const isRepeated = fromLsn === resume?.fromLsn;
   const unknown = standbysOf(view, reign).filter(({ id }) => {
     const standby = heardStandby(view, id);
@@ -129,18 +158,25 @@ function allow(
   return propose({ kind: "allow-resume", epoch, fromLsn, bootId: status.bootId }, "primary-resuming");
 }
 
+/**
+ * Checks whether the Raft log shows that the primary has run again after the shutdown checkpoint at
+ * `stopLsn`.
+ */
 function hasRunSince({ resume }: Reign, stopLsn: Lsn): boolean {
   return resume !== undefined && (stopLsn < resume.fromLsn || (stopLsn === resume.fromLsn && resume.isUsed));
 }
 
 /**
- * Whether the primary's data is a snapshot of an earlier clean stop. The sign is gone once that data starts as a standby, so the fence
- * records it as its reason, and `doubtOf` reads it there. A sole member has nothing better to wait for.
+ * Checks whether the primary's data is a volume snapshot of an earlier clean shutdown. The evidence
+ * disappears once that data is started as a standby, so the fence records the finding as its reason, and
+ * `doubtOf` reads it there. The result is false for the only member with PostgreSQL, because there is no
+ * better data to wait for.
  */
 export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
   const status = statusIfHeard(view, reign.primaryId);
   if (status === undefined || !isItsEpoch(reign, status) || dataMembers(view.state).length < 2) return false;
-  // A status from before this leader's election may show the stop from which the primary has started since.
+  // A status from before this leader's election may be outdated, and show a shutdown after which the primary
+  // has started again.
   if ((view.observations.get(reign.primaryId)?.statusAtMs ?? 0) < view.leadingSinceMs) return false;
   const { postgres } = status;
   return (
@@ -148,18 +184,24 @@ export function isPrimarySetBack(view: ClusterView, reign: Reign): boolean {
   );
 }
 
-/** Also by the files of a server that does not run. */
+/**
+ * Checks whether another member has WAL beyond `endLsn`, or knows a later epoch. If that member's server does
+ * not report its position, the position in its files is used.
+ */
 function isBeyond(other: MemberStatus | undefined, own: MemberStatus, reign: Reign, endLsn: Lsn): boolean {
   if (other === undefined || other.isRestored === true) return false;
   if (other.promises.newestEpoch > own.promises.walEpoch) return true;
-  // An older epoch may have written a timeline of the same number.
+  // An older epoch may have written a timeline with the same number, so only WAL of this epoch is compared.
   if (other.promises.walEpoch !== reign.epoch) return false;
   const { timeline, wholeLsn: lsn = 0 } = other.reach ?? {};
   const position = positionOf(other.postgres) ?? { timeline, lsn };
   return position.timeline === reign.lineage?.timeline && position.lsn > endLsn;
 }
 
-/** How long a standby may take to show the end of its WAL, as in a failover. Null: it is not on its way. */
+/**
+ * Returns how long a standby may take to report the end of its WAL, with the same limits as in a failover.
+ * Returns null if the standby is not expected to report it soon.
+ */
 function recoveryMs(view: ClusterView, { id }: Member): number | null {
   const status = statusIfHeard(view, id);
   if (status === undefined || status.awaitsClone === true || doubtOf(view, status) !== null) return null;
@@ -170,7 +212,11 @@ function recoveryMs(view: ClusterView, { id }: Member): number | null {
   return isRecovering ? STANDBY_RECOVERY_MS_MAX : null;
 }
 
-/** While no other member could take over, a fence would gain nothing, and cost the rows. */
+/**
+ * Holds while the primary carries out its allowed start, and returns null once the time for that is over.
+ * There is no limit while the server is stopped and no other member could take over, because a fence would
+ * gain nothing and would cost the rows of unlogged tables.
+ */
 function awaitStart(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
   const isStopped = status.postgres.kind === "stopped";
   const name = memberName(view.state, reign.primaryId);
@@ -182,25 +228,33 @@ function awaitStart(view: ClusterView, reign: Reign, status: MemberStatus): Clus
   return leftMs > 0 ? hold("primary-resuming", name, view.nowMs + leftMs) : null;
 }
 
-/** By the wall clock, because another leader may have allowed it. A clock that jumps can only shorten a wait. */
+/**
+ * Returns the time since the start was allowed. It uses the wall clock, because another leader may have
+ * allowed the start. A clock that jumps can only shorten a wait.
+ */
 function allowedForMs({ nowWallMs }: ClusterView, { resume }: Reign): number {
   return Math.abs(nowWallMs - (resume?.atMs ?? 0));
 }
 
-/** A fence would end the shutdown by force. */
+/**
+ * Holds while the primary shuts down and no standby could take over, because a fence would abort the clean
+ * shutdown.
+ */
 function awaitShutdown(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
   const advancedAtMs = view.nowMs - (status.headway?.advancedAgoMs ?? Number.POSITIVE_INFINITY);
   const untilMs = Math.max(downSinceMs(view, reign, status), advancedAtMs) + UNDER_WAY_MS_MAX;
   if (hasSuccessor(view, reign)) return null;
   const name = memberName(view.state, reign.primaryId);
-  // The end of a host has its own deadline.
+  // The shutdown of a host has its own deadline, so this hold needs none.
   if (status.ending !== undefined) return hold("primary-shutting-down", name);
   return view.nowMs < untilMs ? hold("primary-shutting-down", name, untilMs) : null;
 }
 
 /**
- * All members are stopped or started at about the same time, so that ports which refuse prove no crash. A member that has crashed, or has
- * seen the primary run, ends this wait.
+ * Holds for a primary whose member is gone, if all members are being stopped or started at about the same
+ * time. A port that refuses connections is then no evidence of a crash. The wait ends as soon as the status
+ * of one standby does not fit that pattern, for example because the standby has crashed or has seen the
+ * primary run.
  */
 function awaitMember(view: ClusterView, reign: Reign): ClusterDecision | null {
   const heard = standbysOf(view, reign).flatMap(({ id }) => statusIfHeard(view, id) ?? []);
@@ -213,7 +267,8 @@ function awaitMember(view: ClusterView, reign: Reign): ClusterDecision | null {
 }
 
 function isEnding({ postgres, ending, reason }: MemberStatus): boolean {
-  // One that waits for a primary, to be cloned, starts only after a fence.
+  // A standby that waits for a primary to be cloned from starts only after a fence, so it is not taken for
+  // one that was shut down.
   const isDown = postgres.kind === "stopped" && postgres.isClean && reason !== "waiting-for-primary";
   return isDown || ending !== undefined;
 }
@@ -222,7 +277,10 @@ function standbysOf(view: ClusterView, { primaryId }: Reign): readonly Member[] 
   return runningDataMembers(view.state).filter(({ id, data }) => id !== primaryId && data === "ready");
 }
 
-/** One whose host ends would be primary for a few seconds. */
+/**
+ * Checks whether a standby could take over. A standby whose host is shutting down is left out, because it
+ * would be primary for only a few seconds.
+ */
 function hasSuccessor(view: ClusterView, reign: Reign): boolean {
   return standbysOf(view, reign).some((member) => {
     const stays = statusIfHeard(view, member.id)?.ending === undefined;
@@ -232,21 +290,26 @@ function hasSuccessor(view: ClusterView, reign: Reign): boolean {
   });
 }
 
-/** Since when this leader can have seen the primary down. */
+/** Returns the time since which the primary has been down, but no time before this leader's election. */
 function downSinceMs(view: ClusterView, { primaryId }: Reign, status: MemberStatus): number {
   const atMs = view.observations.get(primaryId)?.statusAtMs ?? view.nowMs;
   const forMs = status.downMs ?? status.afterCleanStopMs ?? Number.POSITIVE_INFINITY;
   return Math.max(view.leadingSinceMs, atMs - forMs);
 }
 
-/** The primary runs. If it has just resumed, that is recorded, and k is not reduced while its standbys connect. Null: it has not. */
+/**
+ * Decides for a running primary that may have just resumed. The leader records the resume, and then holds
+ * while the standbys connect, so that the number of required synchronous standbys (`k`) is not reduced
+ * meanwhile. Returns null if there is nothing to record or to wait for.
+ */
 export function decideResumed(
   view: ClusterView,
   reign: Reign,
   primary: PrimaryStatus,
 ): ClusterDecision | null {
   const { resume, epoch, primaryId } = reign;
-  // A status from before the stop shows less WAL.
+  // A status from before the shutdown shows no WAL beyond the shutdown checkpoint, and is no evidence of a
+  // resume.
   if (resume === undefined || primary.writtenLsn <= resume.fromLsn) return null;
   if (!resume.isUsed) return propose({ kind: "record-resumed", epoch }, "primary-resumed");
   const leftMs = CONNECT_MS_MAX - allowedForMs(view, reign);

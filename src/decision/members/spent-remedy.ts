@@ -1,19 +1,21 @@
 /**
- * The restarts and clones that a member begins by itself. One that was carried out twice, and has met the same trouble again without a
- * healthy moment in between, is unlikely to help a third time. So it is told, and tried again only after pauses that grow.
+ * Limits the remedies that a member applies by itself, which are restarts and clones. If a remedy was carried
+ * out twice, and the same problem has returned without a healthy moment in between, a third attempt is
+ * unlikely to help. So the member reports the failure, and tries again only after growing pauses.
  */
 import { type Plan, wait } from "../plan.ts";
 import type { Reason } from "../reasons.ts";
 import { CLONE_REASONS } from "../replication/clone-reasons.ts";
 
-/** The remedy that was carried out last since the server was healthy. */
+/** The remedy that was carried out most recently, since the server was last healthy. */
 export interface TriedRemedy {
   readonly name: string;
-  /** How often in a row. */
+  /** How many times in a row the remedy was carried out. */
   readonly count: number;
   readonly agoMs: number;
 }
 
+/** The reasons for which a plan stops PostgreSQL in order to restart it as a remedy. */
 const RESTARTS: readonly Reason[] = [
   "not-answering",
   "restarting-sick",
@@ -24,7 +26,11 @@ const TRIES = 2;
 const FIRST_PAUSE_MS = 60_000;
 const PAUSE_MS_MAX = 3_600_000;
 
-/** Names a plan's remedy and its cause, without positions and counts. Null: it is none, or an operator's. */
+/**
+ * Returns a name for the plan's remedy and its cause. WAL positions and numbers are left out, so that
+ * repeated attempts have the same name. Returns null if the plan has no remedy, or if an operator has
+ * requested the clone.
+ */
 export function remedyOf({ reason, actions }: Plan): string | null {
   for (const action of actions) {
     if (action.kind === "stop" && RESTARTS.includes(reason)) return `a restart (${reason})`;
@@ -34,7 +40,10 @@ export function remedyOf({ reason, actions }: Plan): string | null {
   return null;
 }
 
-/** The plan, or a wait with the reason if its remedy is not due again yet. */
+/**
+ * Returns the plan unchanged, unless it repeats a failed remedy whose next attempt is not due yet. Then the
+ * result is a plan to wait, with that reason.
+ */
 export function unlessSpent(plan: Plan, tried: TriedRemedy | null | undefined): Plan {
   if (tried == null || tried.count < TRIES || tried.name !== remedyOf(plan)) return plan;
   const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (tried.count - TRIES), PAUSE_MS_MAX);

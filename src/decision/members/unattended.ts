@@ -1,14 +1,23 @@
-/** What a restart that nobody watches needs, beyond the health that every restart needs. */
+/**
+ * The conditions for an unattended restart in the maintenance window, in addition to the health that every
+ * restart requires.
+ */
 import { openStart } from "../../cluster/members/window.ts";
 import { type ClusterView, isHeard } from "../cluster-view.ts";
 
-/** By the present spec: whoever removes the window, or switches its restarts off, ends it. */
+/**
+ * Checks whether a maintenance window with automatic restarts is open. The current spec decides, so removing
+ * the window or turning off its restarts closes it at once.
+ */
 export function isWindowOpen({ state, nowWallMs }: ClusterView): boolean {
   const { maintenance } = state.spec;
   return maintenance?.restartPending === true && openStart(maintenance, nowWallMs) !== null;
 }
 
-/** A clause that says why no member may be restarted now. Null: nothing is in the way. @param ownId the restart itself. */
+/**
+ * Returns a clause that says why no member may be restarted unattended now, or null if there is no obstacle.
+ * @param ownId the id of the restart's own operation, which is no obstacle.
+ */
 export function whyNotUnattended(view: ClusterView, ownId: string | null): string | null {
   const { pauses = [], operations, scheduledSwitchover, members } = view.state;
   if (pauses.length > 0) return "automatic failover is paused";

@@ -1,30 +1,48 @@
+/**
+ * Tracks on the leader how long each running operation has been without progress, so that its time limits
+ * count from the last progress.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import { advancedAtMs } from "../../cluster/status/headway.ts";
 
-/** Since when an operation has not advanced, by the leader's monotonic clock. */
+/** The last observed progress of an operation, and its time (`sinceMs`) by the leader's monotonic clock. */
 export interface WaitSeen {
-  /** The operation's log, the epoch and the switchover: a change of any is progress. */
+  /**
+   * A fingerprint of the operation's phase and log, the epoch and the switchover. Any change of it is
+   * progress.
+   */
   readonly stage: string;
-  /** How far its member has copied, and replayed. Null: it does not say. */
+  /**
+   * How much the operation's members have copied and, in `replayedLsn`, how far its member has replayed WAL.
+   * Each is null if no status has a value that applies.
+   */
   readonly copiedBytes: number | null;
   readonly replayedLsn: number | null;
-  /** How often in this stage a copy has ended, or begun again. */
+  /**
+   * How often in this stage a copy has finished or started again, so that the number of copied bytes fell.
+   */
   readonly setbacks: number;
   readonly sinceMs: number;
 }
 
-/** By the ids of the operations that run. */
+/** The last observed progress of each running operation, by the operation's id. */
 export type WaitsSeen = ReadonlyMap<string, WaitSeen>;
 
 export const NO_WAITS_SEEN: WaitsSeen = new Map();
 
-/** Beside one copy for each member. */
+/**
+ * How many setbacks, in addition to one for each member's copy, it takes until copied bytes are no progress
+ * any more.
+ */
 const ATTEMPTS_MAX = 3;
 
-/** Updates the record. */
+/**
+ * Returns the record of progress, updated with the latest observations. Operations that have ended are
+ * dropped.
+ */
 export function seeWaits(
   seen: WaitsSeen,
   state: ClusterState,
@@ -40,7 +58,7 @@ export function seeWaits(
       if (before?.stage !== progress.stage)
         return [operation.id, { ...progress, setbacks: 0, sinceMs: nowMs }];
       const setbacks = before.setbacks + Number((progress.copiedBytes ?? 0) < (before.copiedBytes ?? 0));
-      // Work that begins again and again, and gets nowhere, is no progress.
+      // A copy that starts again and again without finishing is no progress.
       const mayCopy = setbacks < state.members.length + ATTEMPTS_MAX;
       const hasAdvanced =
         (mayCopy && grew(before.copiedBytes, progress.copiedBytes)) ||
@@ -70,13 +88,15 @@ function progressOf(
   observations: ReadonlyMap<MemberId, Observation>,
 ): Omit<WaitSeen, "sinceMs" | "setbacks"> {
   const last = log.at(-1);
-  // Its member repeats the line while nothing moves.
+  // The member that takes the backup repeats the same log line while nothing advances, so only a different
+  // message is progress.
   if (kind === "backup") return { stage: `${phase} ${last?.message}`, copiedBytes: null, replayedLsn: null };
   const stage = `${phase} ${log.length} ${last?.atMs} ${reign?.epoch} ${switchover?.operationId}`;
-  // These may wait for the copy of any member.
+  // An initialization or a restart may wait for the clone of any member.
   const ids = kind === "initialize" || kind === "restart" ? members.map(({ id }) => id) : [memberId];
   const copied = ids.flatMap((id) => observations.get(id)?.status.work?.doneBytes ?? []);
-  // The replay of a standby that streams goes on for ever.
+  // A streaming standby replays WAL for ever, so replay is progress only while the standby catches up without
+  // streaming.
   const postgres = kind === "restart" ? undefined : observations.get(memberId)?.status.postgres;
   const isCatchingUp = postgres?.kind === "standby" && postgres.walReceiver?.status !== "streaming";
   return {
@@ -86,7 +106,7 @@ function progressOf(
   };
 }
 
-/** For how long this leader has seen the operation without progress. */
+/** Returns how long this leader has observed the operation without progress. */
 export function waitedMs(
   { waitsSeen, nowMs }: { readonly waitsSeen?: WaitsSeen; readonly nowMs: number },
   operationId: string,

@@ -1,9 +1,13 @@
-/** Which member sends the cluster's events to a receiver, and which receivers are forgotten. */
+/**
+ * Decides which member sends the cluster's events to a receiver, and which receivers are removed from the
+ * cluster state.
+ */
 import { type Hearing, heardStatus } from "../../cluster/monitoring/hearing.ts";
 
 /**
- * The first member by name that names the receiver sends. While it fails the next one tries too: the fault may be that host's own.
- * Whoever asks names the receiver.
+ * Checks whether this member sends to a receiver, which it must have configured itself. The first member by
+ * name that has the receiver sends. While that member reports a failure, the next one tries too, because the
+ * fault may be on the first one's host.
  */
 export function isSender(view: Hearing, receiverId: string): boolean {
   const first = view.state.members.find(
@@ -14,7 +18,10 @@ export function isSender(view: Hearing, receiverId: string): boolean {
   return first?.id === view.selfId;
 }
 
-/** Those that no host names. A member that is not heard may name any. */
+/**
+ * Returns the ids of the recorded receivers that no host has configured. Returns none while any member's
+ * current status is missing, because that member may have any of them.
+ */
 export function forgottenReceivers(view: Hearing): readonly string[] {
   const { members, deliveries = [] } = view.state;
   const statuses = members.map(({ id }) => heardStatus(view, id));

@@ -1,4 +1,7 @@
-/** When a warning begins and ends: only after it has stood, or been gone, for a while. So a switchover or a restart wakes nobody. */
+/**
+ * Decides when a warning begins and ends. It begins only after its condition has lasted for a while, and ends
+ * only after the condition has been gone for a while. So a switchover or a restart wakes nobody.
+ */
 import {
   type BegunWarning,
   keyOf,
@@ -7,17 +10,24 @@ import {
 } from "../../cluster/monitoring/open-warnings.ts";
 
 export const BEGINS_AFTER_MS = 10_000;
-/** Longer: a member that has restarted needs some seconds to find its troubles again. */
+/**
+ * This is longer than `BEGINS_AFTER_MS`, because a member that has restarted needs some seconds to detect its
+ * problems again.
+ */
 export const ENDS_AFTER_MS = 20_000;
-/** Of each kind in one command. The others follow at the next look. */
+/**
+ * The limit on begun warnings, and on ended warnings, in one command. The others follow at the next check.
+ */
 const AT_ONCE_MAX = 25;
 
 export interface WarningsView {
+  /** The warnings that are recorded as open. */
   readonly open: readonly OpenWarning[];
+  /** The warnings whose conditions hold at this check. */
   readonly found: readonly BegunWarning[];
-  /** Whether this one would be found if it still stood. */
+  /** Checks whether an open warning would be among `found` if its condition still held. */
   readonly canTell: (warning: OpenWarning) => boolean;
-  /** From the previous decision. */
+  /** The `differsSinceMs` of the previous decision. */
   readonly differsSinceMs: ReadonlyMap<string, number>;
   readonly nowMs: number;
 }
@@ -25,11 +35,16 @@ export interface WarningsView {
 export interface WarningsDecision {
   readonly begun: readonly BegunWarning[];
   readonly ended: readonly OpenWarning[];
-  /** By key: since when each look has differed from the record. */
+  /**
+   * For each warning's key, the time since which every check has differed from the cluster state's record.
+   */
   readonly differsSinceMs: ReadonlyMap<string, number>;
 }
 
-/** Compares what is found with what is recorded. */
+/**
+ * Compares the warnings that are found now with the recorded ones, and returns the differences that have
+ * lasted long enough.
+ */
 export function decideWarnings({ open, found, canTell, nowMs, ...view }: WarningsView): WarningsDecision {
   const differsSinceMs = new Map<string, number>();
   const lasts = (warning: BegunWarning | OpenWarning, forMs: number): boolean => {
@@ -45,7 +60,7 @@ export function decideWarnings({ open, found, canTell, nowMs, ...view }: Warning
   for (const each of found)
     if (mayBegin([...open, ...begun], each) && lasts(each, BEGINS_AFTER_MS)) begun.push(each);
   const decided = { begun: begun.slice(0, AT_ONCE_MAX), ended: ended.slice(0, AT_ONCE_MAX) };
-  // Once it is recorded, the time of its opposite starts anew.
+  // Once a change is recorded, the timer for the opposite change starts from zero.
   for (const each of [...decided.begun, ...decided.ended]) differsSinceMs.delete(keyOf(each));
   return { ...decided, differsSinceMs };
 }

@@ -1,4 +1,7 @@
-/** What a cluster still lacks for production, for `guacamole doctor`. None of it is a warning: a cluster for tests needs none of it. */
+/**
+ * Finds what a cluster still lacks for production use, for `guacamole doctor`. None of these gaps is a
+ * warning, because a test cluster needs none of these things.
+ */
 import { STANZA } from "../../cluster/backup/backup-tool.ts";
 import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
 import { covers } from "../../cluster/hba/hba-lint.ts";
@@ -14,20 +17,24 @@ export const LACKS = ["rehearsed-backup", "somebody-told", "tls", "pool-mode", "
 export interface Lack {
   readonly code: (typeof LACKS)[number];
   readonly text: string;
-  /** A line for the shell. Words in capitals are to be replaced. */
+  /** The shell command that closes the gap. Words in capitals are placeholders. */
   readonly command: string;
-  /** What else it takes. Null: nothing. */
+  /** What else the operator has to do or know. Null if the command is enough. */
   readonly note: string | null;
 }
 
 const SCHEDULES = "--full '0 2 * * *' --rehearse '0 4 * * sun'";
-/** The loss of any one leaves a majority only from this number on. */
+/** The smallest number of failure domains with which a majority survives the loss of any one. */
 const DOMAINS_MIN = 3;
+/** Matches the addresses of a `pg_hba.conf` rule that admit only clients on the server's own host. */
 const OWN_HOST = /^(?:samehost|localhost|127\.[\d.]+\/(?:[89]|[1-3]\d)|::1\/128)$/;
 
-/** On a site that follows, only what can be mended there. @param statuses the last one of each member that has reported. */
+/**
+ * Returns the cluster's gaps. On a standby cluster, it returns only the ones that can be closed on that site.
+ * @param statuses the last status of each member that has reported.
+ */
 export function productionLacks(state: ClusterState, statuses: readonly MemberStatus[]): readonly Lack[] {
-  // It is thrown away, and must not write to the living cluster's backups.
+  // A drill cluster is discarded afterwards, and must not write to the backups of the running cluster.
   if (state.isDrill === true) return [];
   return [backup(state, statuses), told(statuses), tls(state), poolMode(state), domains(state)].filter(
     (lack) => lack !== null,
@@ -44,10 +51,12 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
   const { spec, jobs, following, name } = state;
   const isScheduled = spec.backups?.schedule !== undefined;
   const tools = statuses.flatMap(({ backupTool }) => backupTool ?? []);
-  // PostgreSQL's own files may have `archive_command`.
+  // The statuses are checked too, because `archive_command` may be set in PostgreSQL's own files and not in
+  // the spec.
   const isRun = statuses.some(({ archive }) => archive !== undefined) && withArchivingOff(state).length === 0;
   const isArchiving = isRun || hasProtection(state, "archive");
-  // 'backup set' would move the archive away from the backups that need it.
+  // The remedy is not `guacamole backup set`, which would move the archive away from the backups that need
+  // it.
   if (isArchiving && !hasProtection(state, "restore-command"))
     return lack(
       "WAL is archived, but no restore_command is set",
@@ -75,14 +84,15 @@ function backup(state: ClusterState, statuses: readonly MemberStatus[]): Lack | 
   const unscheduled = isScheduled
     ? null
     : lack("no backups are scheduled", `guacamole backup set ${SCHEDULES}`);
-  // It can rehearse nothing before it writes.
+  // A standby cluster cannot run a restore test before it is promoted.
   if (following != null) return unscheduled;
   const made = jobs?.backup?.succeeded;
   const { succeeded: passed, failed } = jobs?.rehearsal ?? {};
   const isRunning = state.operations.some(
     ({ kind, status }) => (kind === "backup" || kind === "rehearsal") && status === "running",
   );
-  // Only the first backup of a cluster with a schedule is rehearsed by itself.
+  // The schedule comes first, because the first backup gets an automatic restore test only if the cluster has
+  // a schedule.
   if (made === undefined && passed === undefined && unscheduled !== null) return unscheduled;
   const isSeen = statuses.some(({ archive }) => archive?.check?.newestBackupAtMs != null);
   const lacksBackup = isOwed({ state, statuses }, "backup") || (made === undefined && !isSeen);
@@ -118,7 +128,7 @@ function told(statuses: readonly MemberStatus[]): Lack | null {
 }
 
 function tls(state: ClusterState): Lack | null {
-  // Its rules are the writing site's.
+  // A linked standby cluster gets its `pg_hba.conf` rules from the primary site.
   if (state.following != null && state.link != null) return null;
   const rules = accessInForce(state).hba;
   const isOpen = (rule: HbaRule, at: number) =>
@@ -149,7 +159,10 @@ function poolMode(state: ClusterState): Lack | null {
   };
 }
 
-/** Only the zones say which hosts fail together. A linked site takes over by no failover, so it does not count. */
+/**
+ * Checks for three failure domains. Only the zone tags show which hosts fail together. A linked site is not
+ * included, because no automatic failover promotes it.
+ */
 function domains({ members }: ClusterState): Lack | null {
   const staying = members.filter(({ isLeaving }) => isLeaving !== true);
   const zones = new Set(staying.flatMap(({ tags }) => tags.zone ?? []));

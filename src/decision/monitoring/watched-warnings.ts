@@ -1,4 +1,7 @@
-/** What becomes an event when it begins and ends: the warnings of `status`. */
+/**
+ * Prepares the warnings of `guacamole status` for the cluster state, where the start and the end of each
+ * warning become events.
+ */
 
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
@@ -6,27 +9,40 @@ import type { WarningCode } from "../../cluster/monitoring/warning-codes.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, seenPrimary } from "../cluster-snapshot.ts";
 
-/** A warning as it is found. It stays the same one while its code, `member` and `about` do, whatever its text says. */
+/**
+ * A warning as a check finds it. A warning is identified by its `code`, `member` and `about`, so a change of
+ * its text does not make it a new one.
+ */
 export interface FoundWarning {
   readonly code: WarningCode;
   readonly text: string;
   readonly hint: string;
-  /** Absent: it is about no single member. */
+  /** The name of the affected member. If absent, the warning concerns no single member. */
   readonly member?: string;
-  /** A disk, a slot, a database. Absent: the code and the member say it all. */
+  /**
+   * The affected object, such as a disk, a slot or a database. Absent if the code and the member identify the
+   * warning.
+   */
   readonly about?: string;
-  /** The members that must be heard to know that it has ended. Absent: `member`, or else the primary. */
+  /**
+   * The names of the members whose current status is needed to know that the warning has cleared. If absent,
+   * that is `member`, or else the primary.
+   */
   readonly reporters?: readonly string[];
 }
 
-/** A member finds these without its PostgreSQL. */
+/** The warnings that a member can detect while its PostgreSQL is down. */
 const OF_HOST: ReadonlySet<string> = new Set<WarningCode>([
   ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog", "loop-failing"] as const),
   ...(["notifications-failing", "releases-differ", "postgres-untested", "member-unreachable"] as const),
   "host-file-ignored",
 ]);
 
-/** Whether a warning that is not found has ended. Nothing is known of a member that is not heard, or of a server that does not answer. */
+/**
+ * Checks whether an open warning that was not found again has really cleared. Its absence proves nothing if a
+ * reporting member has no current status, or if the warning needs a PostgreSQL that does not answer. A
+ * `disk-low` warning also stays open while the same disk has `disk-full`.
+ */
 export function canTell(
   snapshot: ClusterSnapshot,
   found: readonly BegunWarning[],
@@ -46,7 +62,11 @@ export function canTell(
   });
 }
 
-/** What a member without a leader says by itself. Connections may still be open, so `status` may not have this warning. */
+/**
+ * Returns the warning that a member raises by itself while it knows no Raft leader. The text comes from
+ * `guacamole status` if that has such a warning. It may have none, because the connections to the other
+ * members may still be open.
+ */
 export function leaderlessWarning(snapshot: ClusterSnapshot, [told]: readonly FoundWarning[]): BegunWarning {
   const member = memberName(snapshot.state, snapshot.selfId);
   return recorded({
@@ -59,7 +79,7 @@ export function leaderlessWarning(snapshot: ClusterSnapshot, [told]: readonly Fo
 
 const TEXT_MAX = 1_000;
 
-/** As the cluster state records it. */
+/** Converts a warning to the form that the cluster state stores, and truncates long texts. */
 export function recorded({ code, member, about, reporters, text, hint }: FoundWarning): BegunWarning {
   return {
     code,

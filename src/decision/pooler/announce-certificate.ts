@@ -1,33 +1,52 @@
-/** Orders a change of PostgreSQL's certificate: poolers trust both, then the server shows the next one, then they forget the former. Pure. */
+/**
+ * A pure decision that orders a change of PostgreSQL's certificate, so that poolers never reject the server:
+ * 1. The poolers are made to trust both the old and the new certificate.
+ * 2. The server presents the new certificate.
+ * 3. The poolers stop trusting the old certificate.
+ */
 import type { ShownTrust } from "../../cluster/member.ts";
 import { takes, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
 
-/** PostgreSQL reloads in less. */
+/**
+ * How long the old certificate stays trusted after PostgreSQL was given the new one. PostgreSQL reloads in
+ * less time.
+ */
 const RELOAD_MS = 3_000;
-/** Without a leader nothing is recorded, a pooler's host may be gone, and a certificate may be about to expire. */
+/**
+ * The longest that the new certificate is held back. Without a leader nothing can be recorded, a pooler's
+ * host may be gone, and the old certificate may be about to expire.
+ */
 const HELD_MS_MAX = 60_000;
 
 export interface CertificateView {
-  /** What poolers go by. Null: nothing is recorded, so they verify no server. */
+  /**
+   * The trust record for this server by which the poolers verify it. Null if nothing is recorded, so that the
+   * poolers verify no server.
+   */
   readonly recorded: ShownTrust | null;
-  /** Every pooler that may run has read the CAs of the cluster state. */
+  /** True if every pooler that may be running has read the CAs that the cluster state calls for. */
   readonly isSpread: boolean;
-  /** Of the certificate in the owner's files. */
+  /** What verifies the certificate in the owner's files. */
   readonly needed: ShownTrust;
-  /** The supervisor has given that one to PostgreSQL. */
+  /** True if the supervisor has given the certificate in the owner's files to PostgreSQL. */
   readonly isShown: boolean;
-  /** The last decision's. Null: there was none, or it was `settled`. */
+  /** The phase of the last decision. Null if there was no decision, or its phase was `settled`. */
   readonly phase: Phase | null;
 }
 
+/**
+ * `announcing` waits until the poolers trust the new certificate. `showing` lets the supervisor give it to
+ * PostgreSQL, and `shown` waits for PostgreSQL's reload. In `settled`, only the new certificate is trusted.
+ */
 interface Phase {
   readonly reason: "announcing" | "showing" | "shown" | "settled";
   readonly sinceMs: number;
 }
 
 export interface CertificateStep extends Phase {
-  /** PostgreSQL keeps the certificate that it has. */
+  /** True if PostgreSQL must keep its current certificate for the time being. */
   readonly isHeld: boolean;
+  /** The trust record that the cluster state should have for this server. */
   readonly record: ShownTrust | null;
 }
 

@@ -1,4 +1,7 @@
-/** Whose failed `DEALLOCATE`s may have lost commits, and whether such a role is moved to session pooling. */
+/**
+ * Decides which roles may have lost commits through a failed `DEALLOCATE`, and whether such a role is moved
+ * to session pooling.
+ */
 
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
 import { budgetUseOf, sessionsFit } from "../../cluster/pooler/budget.ts";
@@ -20,16 +23,22 @@ import {
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
 
-/** After a longer time a process id may belong to another session. */
+/**
+ * How long a process id in the log is assumed to mean the same session. After that time, the id may belong to
+ * another session.
+ */
 const SAME_PID_MS = 60_000;
 
-/** The spec, and what each pooler has last said that it runs with. */
+/** Returns the spec's pooler settings, and the settings that each pooler last reported to be running with. */
 export function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
   const { members, spec } = snapshot.state;
   return [byLoginOf(spec), ...members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler?.spec ?? [])];
 }
 
-/** Whether a writer can fail so. Those of a site that follows write nothing. */
+/**
+ * Checks whether any writer may use transaction pooling, and so can lose commits. The clients of a standby
+ * cluster write nothing.
+ */
 export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
   if (!hasPoolers(snapshot.state) || snapshot.state.following != null) return false;
   return specsInUse(snapshot).some(
@@ -37,22 +46,30 @@ export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
   );
 }
 
+/** The failures that one read of PostgreSQL's log has found, with their context. */
 export interface Sighting {
   readonly failures: readonly LoggedFailure[];
-  /** Those of their processes that still run. */
+  /** The processes of the failures that are still running. */
   readonly backends: readonly Backend[];
-  /** The log was read up to them at this time. */
+  /** When the log was last read before these failures, so that they happened after this time. */
   readonly sinceMs: number;
-  /** The `specsInUse` at that time. A role may have got session pooling between its failure and this look. */
+  /**
+   * The `specsInUse` at `sinceMs`. A role may have been moved to session pooling between its failure and this
+   * check.
+   */
   readonly formerSpecs: readonly PoolerSpec[];
 }
 
-/** A failure, and whether the log has left open that a transaction had written: only then is its role moved. */
+/**
+ * A failure, with `mayMove` true unless the log shows that the transactions had written nothing. Only with
+ * `mayMove` is the role moved to session pooling.
+ */
 export type PooledFailure = FailedDeallocate & { readonly mayMove: boolean };
 
 /**
- * One for each role that has transaction pooling. A failure of an unknown session counts too, unless a refused login could have
- * written it: a pause, a renewal and a tight budget all close a server connection with its transaction.
+ * Returns one failure for each affected role with transaction pooling. A failure of an unknown session is
+ * included too, unless a refused login could have forged it. That is because a pause, a renewal and a tight
+ * budget all close a server connection as soon as its transaction ends.
  */
 export function pooledFailures(
   snapshot: ClusterSnapshot,
@@ -64,7 +81,8 @@ export function pooledFailures(
   const byPid = new Map<number | null, Backend>(trusted.map((each) => [each.pid, each]));
   const specs = [...formerSpecs, ...specsInUse(snapshot)];
   const found = new Map<string | null, PooledFailure>();
-  // The last failures before a move are read after it, and belong to the time in the warning.
+  // A role that already has a record is included. Its last failures before a move are read after the move,
+  // and belong to the period in the warning.
   const mayFail = (role: string) =>
     specs.some((spec) => modeOf(spec, role) === "transaction") ||
     failedDeallocates(snapshot.state).some((each) => each.role === role);
@@ -80,17 +98,22 @@ export function pooledFailures(
 
 export type Hindrance = "mode-chosen" | "name-unwritable";
 
-/** Why guacamole does not move the role, however few clients it has. Null: it may. */
+/**
+ * Returns why guacamole does not move the role to session pooling, however few clients the role has. Returns
+ * null if the role may be moved.
+ */
 export function hindranceOf(spec: ClusterSpec, role: string): Hindrance | null {
   if (isModeChosen(byLoginOf(spec), role)) return "mode-chosen";
   return new RegExp(WRITABLE_NAME).test(role) ? null : "name-unwritable";
 }
 
 /**
- * Whether each of the role's clients can have a server connection of its own. Once they were too many, a quiet moment moves nobody.
+ * Checks whether each of the role's clients can have a dedicated server connection. An earlier excess of
+ * clients is remembered, so that a quiet moment does not cause a move.
  *
- * @param pools of all hosts that have answered.
- * @returns why not. Null: they can, or no pooler has counted, and waiting for that would cost commits.
+ * @param pools the pools of all hosts that have answered.
+ * @returns the number of clients and the capacity if the clients do not fit. Null if they fit, or if no
+ * pooler has counted the connections, because waiting for a count would lose commits.
  */
 export function excessOf(
   snapshot: ClusterSnapshot,

@@ -1,4 +1,11 @@
-/** Decides where a host's pooler leads, and whether it holds new transactions (`roadmap/0023-pooler.md`). */
+/**
+ * Decides to which servers a host's pooler routes writers and readers, and whether it pauses new transactions
+ * (`roadmap/0023-pooler.md`).
+ *
+ * A pause is derived from the cluster state, and never stored. It lasts while the state has the planned stop
+ * that asked for it, and from a fence until the next primary accepts writes. So however an operation ends,
+ * its pause ends too.
+ */
 
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hasPhase, recordOf } from "../../cluster/failover/failover-history.ts";
@@ -17,28 +24,31 @@ export interface PoolerView {
   readonly appliedIndex: LogIndex;
   readonly selfId: MemberId;
   readonly observations: ReadonlyMap<MemberId, Observation>;
-  /** The primary's last request that it has not taken back. Null: none. */
+  /** The primary's last pause request that it has not withdrawn. Null if there is no such request. */
   readonly asked: PauseRequest | null;
-  /** Where readers go now. Null: nowhere yet. */
+  /** The member to which readers are routed at present. Null if they are not routed anywhere yet. */
   readonly standbyId: MemberId | null;
   readonly nowMs: number;
 }
 
 export interface PoolerDecision {
-  /** In a cluster that follows: the same as `standbyId`. */
+  /** The member to which writers are routed. In a standby cluster it is the same as `standbyId`. */
   readonly primaryId: MemberId;
-  /** The primary, if no standby can serve readers. */
+  /** The member to which readers are routed. It is the primary if no standby can serve readers. */
   readonly standbyId: MemberId;
   readonly pause: PoolerPause | null;
-  /** The primary is silent or does not run, so no pooler can reach one. */
+  /** True if the primary is unresponsive or does not run, so that no pooler can reach a primary. */
   readonly isPrimaryAway: boolean;
   readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes" | "following";
 }
 
-/** As long as PgBouncer lets a client wait (`query_wait_timeout`). */
+/**
+ * The longest pause during a major upgrade. It is as long as PgBouncer lets a client wait
+ * (`query_wait_timeout`).
+ */
 const UPGRADE_PAUSE_MS_MAX = 120_000;
 
-/** Null: there is no primary to lead to. */
+/** Returns null if there is no primary to route clients to. */
 export function decidePooler(view: PoolerView): PoolerDecision | null {
   const { reign, following } = view.state;
   if (following != null) return decideFollowingPooler(view, following);
@@ -50,7 +60,10 @@ export function decidePooler(view: PoolerView): PoolerDecision | null {
   return { primaryId: reign.primaryId, standbyId, isPrimaryAway, ...paused };
 }
 
-/** Every name leads to a standby, which serves reads and refuses writes. Clients are held only while this site gets a primary. */
+/**
+ * In a standby cluster, every database name leads to a standby, which serves reads and refuses writes.
+ * Clients are paused only while this site is being promoted.
+ */
 function decideFollowingPooler(view: PoolerView, { headId, ending }: Following): PoolerDecision | null {
   if (memberById(view.state, headId) === undefined) return null;
   const standbyId = chooseStandby(view, null, ending !== null) ?? headId;
@@ -85,20 +98,25 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
   const step = inPlaceStep(state);
   const isBack = step !== null && serves && primary.instance !== step.instance;
   const stopId = isBack ? null : plannedStopOf(state);
-  // Its member cannot take the request back, nor stop its server.
+  // The request of an unresponsive primary is ignored, because its member can neither withdraw the request
+  // nor stop its server.
   const isAway = isSilent(view, reign.primaryId);
   if (asked !== null && !isAway && (asked.stopId === stopId || view.appliedIndex < asked.logIndex)) {
     const ms = poolerOf(state.spec).pauseTimeoutMs + PAUSE_MS_MAX;
     return { pause: { id: asked.id, ms, isPlanned: true }, reason: "primary-asks" };
   }
-  // The request was lost, or went to the process before this one.
+  // The primary has stopped without a known pause request. The request was lost, or went to this member's
+  // previous process.
   const isStopped = primary !== undefined && ["stopped", "starting"].includes(primary.postgres.kind);
   if (stopId !== null && isStopped)
     return { pause: { id: stopId, ms: PAUSE_MS_MAX }, reason: "primary-stopped" };
   return { pause: null, reason: "steady" };
 }
 
-/** This host's own standby, so that readers spread as clients do. Otherwise readers stay where they are. */
+/**
+ * Chooses the standby for readers. This host's own standby is preferred, so that readers are spread over the
+ * hosts as their clients are. Otherwise readers stay on their current standby if it can serve them.
+ */
 function chooseStandby(view: PoolerView, primaryId: MemberId | null, isPaused: boolean): MemberId | null {
   const able = view.state.members
     .filter((member) => member.id !== primaryId && servesReaders(view, member, isPaused))

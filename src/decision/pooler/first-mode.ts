@@ -1,4 +1,7 @@
-/** `[pooler] first-mode`: how the Helm chart and the Ansible role give new poolers a mode, and leave that of running ones alone. */
+/**
+ * Implements `[pooler] first-mode`. With this key, the Helm chart and the Ansible role set the mode of a
+ * cluster's first poolers, without changing the mode of poolers that already run.
+ */
 import type { Change } from "../../cluster/command.ts";
 import {
   CHOICE_FEATURE_LEVEL,
@@ -12,7 +15,10 @@ export type FirstMode =
   | { readonly reason: "first-pooler"; readonly change: Change }
   | { readonly reason: "chosen" | "poolers-run" | "level-low" };
 
-/** For a host that is about to note its pooler. No client gets through a pooler before the first such note, so none changes its mode. */
+/**
+ * Decides whether to set the mode, for a host that is about to record its pooler in the cluster state. No
+ * client gets through a pooler before the first one is recorded, so no connected client has its mode changed.
+ */
 export function decideFirstMode(
   { spec, members, generation, featureLevel }: ClusterState,
   mode: PoolMode,

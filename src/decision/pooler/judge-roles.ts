@@ -1,4 +1,7 @@
-/** How roles stand with the poolers, now and after a change of the declarations. Pure. */
+/**
+ * Pure functions that work out whether the poolers admit certain roles, before and after a change of the
+ * declared roles and databases.
+ */
 import { READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
   type JudgedChange,
@@ -13,13 +16,16 @@ import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
 
 export interface RolesView {
   readonly observed: ObservedCatalog;
-  /** As for `standingsOf`. */
+  /** For each admitted name, whether the admission is for the role that has this name at present. */
   readonly admissions: ReadonlyMap<string, boolean>;
   readonly declared: DeclaredSpec | undefined;
   readonly generation: number;
 }
 
-/** In the order of `names`. A new admission is for the role that has the name then. */
+/**
+ * Returns each role's access before and after the change, in the order of `names`. A new admission is for the
+ * role that has the name after the change.
+ */
 export function judgeChange(
   { observed, admissions, declared, generation }: RolesView,
   { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RolesQuestion,
@@ -40,7 +46,11 @@ export function judgeChange(
   }));
 }
 
-/** @param admissions by each admitted name: whether the admission is for the role that has it now. */
+/**
+ * Returns the access to the poolers of each named role.
+ * @param admissions for each admitted name, whether the admission is for the role that has this name at
+ * present.
+ */
 export function standingsOf(
   observed: ObservedCatalog,
   admissions: ReadonlyMap<string, boolean>,
@@ -66,8 +76,10 @@ export function standingsOf(
   });
 }
 
+/** Returns the database names in `used` on which the role has no `CONNECT` privilege. */
 function closedTo(name: string, { roles, databases }: ObservedCatalog, used: readonly string[]): string[] {
-  // A set's iteration reaches the entries that are added meanwhile.
+  // The loop also visits inherited groups, because iterating a `Set` reaches the entries that are added
+  // meanwhile.
   const held = new Set([EVERYBODY, name]);
   for (const each of held) {
     const role = roles.get(each);
@@ -80,7 +92,10 @@ function closedTo(name: string, { roles, databases }: ObservedCatalog, used: rea
   });
 }
 
-/** A new owner takes over the privileges of the former one. */
+/**
+ * Returns the databases with the changes of owners and privileges applied. A new owner takes over the
+ * privileges of the former owner.
+ */
 function afterGranting(
   present: ObservedCatalog["databases"],
   changes: NonNullable<RolesQuestion["databases"]>,
@@ -100,7 +115,10 @@ function afterGranting(
   return after;
 }
 
-/** The roles after the primary has carried out the declarations of these. One that it would refuse changes nothing. */
+/**
+ * Returns the catalog after the primary has applied the declarations of the `changed` roles. A declaration
+ * that the primary would refuse changes nothing.
+ */
 function afterDeclaring(
   observed: ObservedCatalog,
   declared: DeclaredSpec,
@@ -115,7 +133,7 @@ function afterDeclaring(
   return { ...observed, roles };
 }
 
-/** PostgreSQL's defaults. */
+/** A new role with PostgreSQL's default attributes. */
 const NEW_ROLE: ObservedRole = {
   oid: 0,
   ...{ login: false, superuser: false, createdb: false, createrole: false, replication: false },

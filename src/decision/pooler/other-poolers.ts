@@ -1,4 +1,7 @@
-/** What a member knows of the other hosts' poolers, for the decision whether its own listens (`cluster/pooler/listening.ts`). */
+/**
+ * Sums up what a member knows about the other hosts' poolers, for the decision whether its own pooler listens
+ * (`cluster/pooler/listening.ts`).
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -11,16 +14,22 @@ import { isSilent, type ReaderView } from "../replication/serves-readers.ts";
 export interface OtherPoolersView extends ReaderView {
   readonly hasLeader: boolean;
   readonly voterIds: readonly MemberId[];
-  /** The addresses of poolers whose hosts have answered that nothing listens there. */
+  /** The addresses of the poolers whose hosts have refused a connection, because nothing listens there. */
   readonly refusing: ReadonlySet<string>;
 }
 
-/** The members with poolers that follow this one in the string of `dsn --pooler`. */
+/**
+ * Returns the members with poolers that follow this member in the connection string of `guacamole dsn
+ * --pooler`.
+ */
 export function laterPoolers({ members }: ClusterState, selfId: MemberId): readonly Member[] {
   return members.slice(members.findIndex(({ id }) => id === selfId) + 1).filter(({ hasPooler }) => hasPooler);
 }
 
-/** By their last word. Readers use the first host that answers, so the others' readers are this one's when it is left alone. */
+/**
+ * Checks whether every other pooler has last reported that it has had no reader. Readers use the first host
+ * that answers, so the other poolers' readers come to this pooler when it is the only one remaining.
+ */
 export function othersHaveNoReaders({ state, selfId, observations }: Omit<ReaderView, "nowMs">): boolean {
   return state.members.every(
     ({ id, hasPooler }) =>
@@ -28,7 +37,10 @@ export function othersHaveNoReaders({ state, selfId, observations }: Omit<Reader
   );
 }
 
-/** With a leader only the poolers that are heard count: this host is then on the side that may have a primary. */
+/**
+ * Returns the state of the other poolers. While there is a leader, only the poolers that this host is in
+ * contact with are considered, because this host is then on the side of a partition that may have a primary.
+ */
 export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
   const { state, selfId, observations, voterIds } = view;
   const isUnheard = (id: MemberId) =>

@@ -1,4 +1,7 @@
-/** A request to cancel a query is a new connection, which a load balancer may lead to any pooler. Its key names the pooler to pass it to. */
+/**
+ * Assigns PgBouncer's `peer_id`s. A request to cancel a query is a new connection, which a load balancer may
+ * send to any pooler. The request's cancel key contains the id of the pooler to which it must be forwarded.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
@@ -7,10 +10,14 @@ import type { PoolerPeers } from "../../cluster/pooler/pooler.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { placeOf } from "../desired-settings.ts";
 
-/** PgBouncer's limit. */
+/** The highest `peer_id` that PgBouncer accepts. */
 const ID_MAX = 16_383;
 
-/** An id follows from the member's name, so that it stays when others come and go. Of two names with one id, the earlier member keeps it. */
+/**
+ * Returns this host's peer id, and the ids and addresses of the other poolers. An id is derived from the
+ * member's name, so it stays the same when other members join or leave. If two names hash to the same id, the
+ * earlier member keeps that id.
+ */
 export function peersOf(
   { members }: Pick<ClusterState, "members">,
   observations: ReadonlyMap<MemberId, Observation>,

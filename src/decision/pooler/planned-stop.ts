@@ -1,4 +1,7 @@
-/** How a server that is stopped on purpose has the poolers leave it first. */
+/**
+ * Decides how the poolers are drained before a server is stopped on purpose, and what happens if transactions
+ * block the drain.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
@@ -9,11 +12,17 @@ import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 
-/** Readers of a standby hold nobody up, so they get as long as PostgreSQL gives them at a conflict with replay. */
+/**
+ * How long a standby waits for its readers before it stops. That wait blocks no other client, so readers get
+ * as long as PostgreSQL gives them by default at a conflict with WAL replay.
+ */
 const READERS_MS_MAX = 30_000;
 const NAMED_MAX = 3;
 
-/** Names the switchover, or the restart in place, for which the present primary stops. Null: there is none. */
+/**
+ * Returns an id for the switchover, or the restart in place, for which the current primary stops. Returns
+ * null if no such stop is under way.
+ */
 export function plannedStopOf(state: ClusterState): string | null {
   const { reign, switchover, restart } = state;
   if (reign === null || reign.fence !== null) return null;
@@ -22,7 +31,11 @@ export function plannedStopOf(state: ClusterState): string | null {
   return step === null ? null : `${restart?.operationId} ${step.instance}`;
 }
 
-/** Nothing in a cluster without poolers. A primary that cannot commit waits for no transaction: its stop may be the remedy. */
+/**
+ * Returns the action that drains the poolers before this member's server stops, or no action in a cluster
+ * without poolers. A primary that cannot commit does not give its stop up for a running transaction, because
+ * the stop may be the remedy.
+ */
 export function drainFirst({
   state,
   selfId,
@@ -36,12 +49,15 @@ export function drainFirst({
   return [{ kind: "drain-poolers", withinMs: poolerOf(state.spec).pauseTimeoutMs, stopId, mayGiveUp }];
 }
 
-/** A transaction, with the member whose pooler it runs through. */
+/**
+ * A transaction that blocks a planned stop. `pooler` is the name of the member through whose pooler the
+ * transaction runs.
+ */
 export interface HoldUp extends PooledTransaction {
   readonly pooler: string;
 }
 
-/** The first few, for people. */
+/** Lists the first few of the transactions, for a message to the user. */
 export function describeHoldUps(holdUps: readonly HoldUp[]): string {
   const named = holdUps.slice(0, NAMED_MAX).map(({ pid, role, database, client, application, pooler }) => {
     const from = [application, client === "" ? "" : `from ${client}`, `through ${pooler}`];
@@ -51,7 +67,10 @@ export function describeHoldUps(holdUps: readonly HoldUp[]): string {
   return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }
 
-/** Ends the operation whose stop these transactions have held up. Null: it is over already. */
+/**
+ * Returns the change that fails the operation whose stop these transactions have blocked, or null if that
+ * stop is already over.
+ */
 export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonly HoldUp[]): Change | null {
   if (plannedStopOf(state) !== stopId) return null;
   const seconds = poolerOf(state.spec).pauseTimeoutMs / 1_000;
@@ -68,7 +87,10 @@ export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonl
     : { kind: "finish-operation", operationId: restart.operationId, status: "failed", message: why };
 }
 
-/** A line for the log of the operation that stops this member's server. Null: there is none. */
+/**
+ * Returns the change that adds `message` to the log of the operation that stops this member's server, or null
+ * if no such operation runs.
+ */
 export function noteOfStop(state: ClusterState, selfId: MemberId, message: string): Change | null {
   const id = state.switchover?.operationId ?? state.restart?.operationId;
   const running = state.operations.filter(({ status }) => status === "running");

@@ -1,4 +1,4 @@
-/** Whom a change of the spec would put out of the poolers. Pure. */
+/** Predicts which roles a change of the spec would lock out of the poolers. The functions are pure. */
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import { groupsIn, withMembers } from "../../cluster/pooler/group-members.ts";
 import { rulesOfPoolers } from "../../cluster/pooler/pooled-rules.ts";
@@ -8,20 +8,25 @@ import { byLoginOf, modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type JudgedChange, PASSWORD_CHANGED, type Refusal } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
+/** A role that a change locks out of the poolers, or whose clients the change disconnects. */
 export interface PutOut {
   readonly role: string;
-  /** Those that are connected now. */
+  /** The number of affected clients that are connected now. */
   readonly clients: number;
-  /** `rules`: no rule admits it to `databases`, from any address. `connect`: it loses that privilege on them. */
+  /**
+   * The cause. `rules` means that no `pg_hba.conf` rule admits the role to `databases` from any address.
+   * `connect` means that the role loses the `CONNECT` privilege on `databases`.
+   */
   readonly why: Refusal | typeof PASSWORD_CHANGED | "rules" | "connect";
   readonly databases: readonly string[];
 }
 
 /**
- * Only roles that come through now, and have a pool: they have clients, or have had.
+ * Returns the roles that the change locks out. Only roles that the poolers accept now and that have a pool
+ * are considered. A role has a pool if it has or has had clients.
  *
- * @param pools of all hosts.
- * @returns those with the most clients first.
+ * @param pools the pools of all hosts.
+ * @returns the roles with the most clients first.
  */
 export function putOut(
   [before, after]: readonly [before: ClusterState, after: ClusterState],
@@ -46,14 +51,18 @@ export function putOut(
       (pool) => mayCome(rulesBefore, pool, now.groups) && !mayCome(rulesAfter, pool, next.groups),
     );
     if (shut.length > 0) return [out("rules", shut)];
-    // A session keeps its server connection, and needs no password any more.
+    // With session pooling a client keeps its server connection, so a change of the password does not
+    // disconnect it.
     const isCut = next.password !== now.password && modeOf(byLoginOf(after.spec), role) === "transaction";
     return [out(PASSWORD_CHANGED, own)].filter(({ clients }) => isCut && clients > 0);
   });
   return found.toSorted((a, b) => b.clients - a.clients);
 }
 
-/** From any address: those of the clients are not known here. */
+/**
+ * Checks whether the rules admit the pool's role to its database from at least one address. The addresses of
+ * the actual clients are not known.
+ */
 function mayCome(
   rules: ReturnType<typeof rulesOfPoolers>,
   { role, database: name }: Pool,
@@ -83,6 +92,7 @@ function mayCome(
   return false;
 }
 
+/** Checks whether `wide` matches every connection type and address that `narrow` matches. */
 function covers(wide: PooledRule, narrow: PooledRule): boolean {
   if (wide.type !== "host" && wide.type !== narrow.type) return false;
   const [outer, inner] = [parseIpNetwork(wide.address), parseIpNetwork(narrow.address)];

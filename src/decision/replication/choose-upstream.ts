@@ -7,10 +7,12 @@ import { streamingOf } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 
 /**
- * Whom a standby follows: its configured upstream if that one can feed it, and otherwise the primary.
+ * Chooses the member from which a standby streams: its configured upstream if that member can supply WAL, and
+ * otherwise the primary.
  *
- * It is always the primary while a rule of the epoch names this standby, or while too few of the cohort stream: then its acknowledgements
- * are needed, and only the primary hears them.
+ * The standby always streams from the primary while the epoch lists it as a synchronous standby, or while too
+ * few synchronous standbys stream. Its acknowledgements are needed then, and only the primary receives
+ * acknowledgements.
  */
 export function chooseUpstream(view: MemberView, reign: Reign): MemberId {
   const { state, selfId, avoidedUpstreamId = null } = view;
@@ -37,7 +39,10 @@ function isNeeded({ state, primary }: MemberView, reign: Reign): boolean {
   return streamingOf(state, reign.cohort, seen).length < synchronousStandbysOf(state.spec);
 }
 
-/** The status of a standby that follows this epoch on its own timeline, so that others can follow it. Null: it does not. */
+/**
+ * Returns the status of a standby that streams WAL of this epoch on the epoch's timeline, so that other
+ * members can stream from it. Null if the observed member is not such a standby.
+ */
 export function standbyOf({ status, isConnected }: Observation, reign: Reign): StandbyStatus | null {
   const { postgres, promises } = status;
   if (!isConnected || postgres.kind !== "standby") return null;

@@ -1,8 +1,9 @@
 /**
- * Whether a clone begins with a backup, and with which.
+ * Decides whether a clone starts from a backup, from which backup, and when such a clone is abandoned.
  *
- * Never while a rule of the epoch names the member: commits may wait for it, and a failover may need its pledge (F1). A standby that others
- * can stand in for asks the leader to take it out of the cohort first.
+ * A member is never cloned from a backup while the epoch lists it as a synchronous standby: commits may wait
+ * for the member, and a failover may need its pledge (invariant F1 in `roadmap/0002-failover.md`). If other
+ * standbys can replace it, the member first asks the leader to remove it from the synchronous standbys.
  */
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { standingsOf } from "../../cluster/backup/faults.ts";
@@ -24,16 +25,24 @@ import { standbyOf } from "./choose-upstream.ts";
 
 type Clone = Extract<Action, { kind: "clone" }>;
 
-/** After this time a member that is still in the cohort is cloned from the primary. */
+/**
+ * How long a member waits to be removed from the synchronous standbys. After that it is cloned from the
+ * primary.
+ */
 export const LEAVING_MS_MAX = 15_000;
 
-/** After this time without progress a clone from a backup is given up. */
+/** A clone from a backup is abandoned after this time without progress. */
 export const ATTEMPT_STILL_MS_MAX = 20 * 60_000;
-/** The same while commits need the member. */
+/** The shorter limit on the time without progress that applies while commits need the member. */
 export const NEEDED_STILL_MS_MAX = 15_000;
-/** But hours of work are not thrown away for a pause of seconds: the copy of the primary would take hours, too. */
+/**
+ * While commits need the member, a clone may also be without progress for this fraction of the time that it
+ * has worked. Hours of work are not discarded for a pause of seconds, because a clone from the primary would
+ * take hours too.
+ */
 const PAUSE_SHARE = 0.1;
 
+/** The member's parameters that PostgreSQL needs to replay WAL on a restored backup. */
 const FOR_REPLAY: readonly string[] = [
   "shared_preload_libraries",
   "dynamic_library_path",
@@ -41,11 +50,15 @@ const FOR_REPLAY: readonly string[] = [
   "max_wal_size",
 ];
 
-/** The plan for a member that needs this clone. */
+/**
+ * Returns the plan for a member that needs the given clone: from a backup if that is wanted and possible, and
+ * otherwise from the clone's own source.
+ */
 export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   const { state, selfId, backups } = view;
   const reason = clone.replace === null ? "cloning" : "recloning";
-  // A backup catches up with a primary of this cluster.
+  // A standby cluster does not clone from backups, because a restored backup has to catch up with a primary
+  // of this cluster.
   if (state.following != null || !wantsBackup(state, selfId))
     return { ...act(reason, clone), detail: clone.replace };
   const instead = (whyNoBackup: string): Plan => ({
@@ -60,12 +73,13 @@ export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
     return mayLeaveCohort(view, reign)
       ? wait("leaving-cohort", clone.replace)
       : instead("commits or a failover may have to wait for this member");
-  // Only the primary keeps WAL until it is archived.
+  // The restored backup catches up with the primary, because only the primary retains WAL until it is
+  // archived.
   const source = upstreamOf(state, reign.primaryId);
   return { ...act("cloning-from-backup", { ...clone, source, backup }), detail: clone.replace };
 }
 
-/** Whether it is worth waiting for the leader to take this member out of the cohort. */
+/** Checks whether it is worth waiting for the leader to remove this member from the synchronous standbys. */
 export function mayLeaveCohort(view: MemberView, reign: Reign): boolean {
   return doOthersSuffice(view, reign) && (view.leavingCohortMs ?? 0) < LEAVING_MS_MAX;
 }
@@ -78,10 +92,13 @@ function doOthersSuffice({ selfId, observations }: MemberView, reign: Reign): bo
   return others.length >= reign.cohort.k;
 }
 
-/** Ends a clone from a backup that stands still, or is no longer wanted. Null: none runs, or it may go on. */
+/**
+ * Returns the plan that aborts a clone from a backup if the clone makes no progress or is no longer wanted.
+ * Null if no such clone runs, or if it may continue.
+ */
 export function decideGivingUp(view: MemberView): Plan | null {
   const why = view.backupAttempt == null ? null : whyGiveUp(view, view.backupAttempt);
-  // No PostgreSQL of the member runs: a stop ends only the clone.
+  // The member's PostgreSQL is not running, so the stop action only aborts the clone.
   return why === null ? null : { ...act("giving-up-backup", { kind: "stop", mode: "fast" }), detail: why };
 }
 
@@ -94,7 +111,10 @@ function whyGiveUp(view: MemberView, { step, workedMs, stillMs }: BackupAttempt)
   return isLong && isNeededForCommits(view) ? `${still}, and commits need this member` : null;
 }
 
-/** Without a primary nothing else could be copied. */
+/**
+ * Checks whether commits depend on this member. The result is false without a running primary, because no
+ * other source could be cloned then.
+ */
 function isNeededForCommits(view: MemberView): boolean {
   const { state, primary } = view;
   const { reign } = state;
@@ -103,7 +123,7 @@ function isNeededForCommits(view: MemberView): boolean {
   return !doOthersSuffice(view, reign) || !isWritable(state, reign.primaryId, primary.status.postgres);
 }
 
-/** @returns why there is none, as a text. */
+/** Chooses the backup to clone from. @returns a string with the reason if no backup is usable. */
 function backupToClone(view: MemberView, { lineage }: Reign): BackupToClone | string {
   const { state, backups, primary } = view;
   const { systemIdentifier } = state;
@@ -134,7 +154,8 @@ function backupToClone(view: MemberView, { lineage }: Reign): BackupToClone | st
 function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly Backup[]): Backup | string {
   const own = backups.filter((each) => isBackupOf(state, each));
   if (own.length === 0) return "this host sees no backup of this cluster";
-  // The WAL that a restore writes on its way need not be in the archive.
+  // Backups from before the last restore are unusable, because the WAL that a restore writes may be missing
+  // from the archive.
   const restores = (state.failovers ?? []).filter(({ loss }) => loss === RESTORED_LOSS);
   const since = own.filter(({ startedAtMs }) => restores.every(({ atMs }) => atMs < startedAtMs));
   if (since.length === 0) return "no backup was made since the last restore";

@@ -1,4 +1,7 @@
-/** Why a member's data is replaced by a clone. The sentences begin like this, and the simulation checks that each is true (F7). */
+/**
+ * The opening words of each reason why a member's data is replaced by a clone. The simulation recognizes a
+ * reason by these words, and checks that it is true (invariant F7 in `roadmap/0002-failover.md`).
+ */
 export const CLONE_REASONS = {
   requested: "an operator requested a new clone",
   notAdopted: "the cluster did not switch to the data that was restored on this member",

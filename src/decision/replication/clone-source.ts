@@ -13,8 +13,10 @@ import { mayLeaveCohort } from "./clone-from-backup.ts";
 import { describeFailure, pauseAfter, spentCopy } from "./failed-copies.ts";
 
 /**
- * The usual source, or after its failures the primary and then any standby that is not delayed. If all have failed, the one that has
- * rested longest. @returns a plan if the member has to wait first.
+ * Chooses the server from which a member is cloned. That is the usual source or, once that has failed
+ * repeatedly, the primary and then any standby that is not delayed. If all sources have failed, the one whose
+ * failure is oldest is tried again.
+ * @returns a plan instead of a server if the member has to wait first.
  */
 export function chooseCloneSource(view: MemberView, reign: Reign): Upstream | Plan {
   const { state, selfId, observations } = view;
@@ -40,11 +42,14 @@ export function chooseCloneSource(view: MemberView, reign: Reign): Upstream | Pl
 }
 
 /**
- * The usual source of a clone: a standby with the tag `clone-source` that follows this epoch on its own timeline and does nothing else; of
- * several, the one with the least WAL left to replay. Otherwise the primary.
+ * Returns the usual source of a clone: an otherwise idle standby with the tag `clone-source` that streams
+ * this epoch's timeline. Of several such standbys, the one with the least WAL to replay is chosen. If there
+ * is none, the source is the primary.
  *
- * Also the primary while a rule of the epoch names the member: it may be the only one with an acknowledged commit, and a copy of a
- * lagging standby would remove that commit (F1). Once its pledge is not needed, it may lack anything.
+ * The source is also the primary while the epoch lists the member as a synchronous standby. The member may be
+ * the only standby with an acknowledged commit, and a clone of a lagging standby would remove that commit
+ * (invariant F1 in `roadmap/0002-failover.md`). Once no failover needs the member's pledge, its data may lack
+ * any commit.
  */
 function cloneSource(
   state: ClusterState,
@@ -66,7 +71,10 @@ function cloneSource(
   return best?.id ?? reign.primaryId;
 }
 
-/** Null if it cannot be a source: it may itself have to be rewound. */
+/**
+ * Returns how much received WAL a standby has yet to replay. Null if the member cannot be the source of a
+ * clone: it is busy, or it does not stream this epoch and so may have to be rewound itself.
+ */
 function replayLeftBytes(observation: Observation, reign: Reign): number | null {
   const standby = observation.status.work === null ? standbyOf(observation, reign) : null;
   return standby === null ? null : standby.receivedLsn - standby.replayedLsn;

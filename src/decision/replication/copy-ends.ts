@@ -1,4 +1,7 @@
-/** When a clone or a rewind that runs is ended: it stands still, or an operator wants something else. One that advances has no limit. */
+/**
+ * Decides when a running clone or rewind (a *copy*) is aborted: when it makes no progress, or when an
+ * operator wants something else. A copy that makes progress has no time limit.
+ */
 
 import { isSameAddress } from "../../base/same-address.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
@@ -15,33 +18,55 @@ import { isHeard, memberAt } from "./stream-ends.ts";
 export interface RunningCopy {
   readonly kind: "clone" | "rewind";
   readonly phase: string;
-  /** Null: it is a backup, which has its own limits (`clone-from-backup.ts`), or an earlier process of this member chose it. */
+  /**
+   * The server that is being copied. Null for a clone from a backup, which has its own limits
+   * (`clone-from-backup.ts`), or if the source cannot be determined.
+   */
   readonly source: Upstream | null;
-  /** For how long its program has done nothing, and for how long it had worked before. */
+  /**
+   * For how long the copying program has made no progress. `workedMs` is how long it had worked before that.
+   */
   readonly stillMs: number;
   readonly workedMs: number;
-  /** For how long the source's host has been heard without a break. */
+  /** For how long the source's host has been reachable without interruption. */
   readonly heardMs: number;
-  /** The member's latest `member reinit` when the copy began. */
+  /** The id of the member's latest `member reinit` operation when the copy started. */
   readonly reinitId: string | null;
-  /** The member's data was to be replaced at some time during the copy. */
+  /** True if the cluster state asked for the member's data to be replaced at some time during the copy. */
   readonly wasRequested: boolean;
 }
 
-/** A copy begins again from nothing, so it gets at least this long. */
+/**
+ * The minimum time without progress before a copy is aborted, because the next attempt starts from scratch.
+ */
 const STILL_MS_MIN = 10_000;
-/** The same where nothing is known to be wrong with its source. */
+/** The minimum time without progress before a copy is aborted although its source's host is reachable. */
 const HEARD_STILL_MS_MIN = 30_000;
-/** Hours of work are not thrown away for a pause of minutes. */
+/**
+ * A copy may also be without progress for this fraction of the time that it has worked, so that hours of work
+ * are not discarded for a pause of minutes.
+ */
 const PAUSE_SHARE = 0.1;
-/** Also for a source's checkpoint. That goes on when the copy is ended, so the next attempt waits only for the rest. */
+/**
+ * The limit on the time without progress that applies even while the copy waits for the source's checkpoint.
+ * The checkpoint continues when the copy is aborted, so the next attempt waits only for the remainder.
+ */
 const STILL_MS_MAX = 30 * 60_000;
-/** A clone waits for a silent source as long as it has worked, but no longer than the outage that its connection outlasts. */
+/**
+ * A clone waits for an unresponsive source for as long as it has worked, up to this limit, which is the
+ * longest outage that its connection survives.
+ */
 const OUTAGE_MS_MAX = 2 * 60_000;
-/** A shorter outage delays TCP by less than any limit here. */
+/**
+ * After this time without contact, the source's host is regarded as unreachable. A shorter outage delays TCP
+ * by less than any limit in this file.
+ */
 const BREAK_MS = 3_000;
 
-/** Why an operator does not want the copy any more. Null: it is wanted. @param plan what the member has just decided. */
+/**
+ * Returns why an operator no longer wants the running copy, or null if the copy is still wanted.
+ * @param plan the plan that the member has just decided on.
+ */
 export function whyUnwanted(view: MemberView, plan: Plan, copy: RunningCopy): string | null {
   const { state, selfId, postgres, promises } = view;
   const member = memberById(state, selfId);
@@ -50,21 +75,22 @@ export function whyUnwanted(view: MemberView, plan: Plan, copy: RunningCopy): st
     return isToBeReplaced(member, promises.dataId, view.hasAside) ? "a new clone is requested" : null;
   const hasData = postgres.kind !== "absent" && view.needsClone === null;
   if (copy.wasRequested && member?.data === "ready" && hasData) return "the new clone is cancelled";
-  // A clone that advances is the one that the operator asks for.
+  // A new `member reinit` does not abort a clone that makes progress, because that clone already does what
+  // the operator asks for.
   const isAskedAgain = (reinitOf(view)?.id ?? copy.reinitId) !== copy.reinitId;
   return isAskedAgain && copy.stillMs >= STILL_MS_MIN
     ? "it makes no progress, and a new clone is requested"
     : null;
 }
 
-/** Whether the way to the source's host is open. */
+/** Checks whether the host of a copy's source is reachable. */
 export function hearsSource(view: MemberView, source: Upstream, nowMs: number): boolean {
   if (source.outside !== undefined) return seenSource(view) !== null;
   const seen = memberAt(view, `${source.host}:${source.port}`)?.observation;
   return seen?.isConnected === true && nowMs - seen.heardAtMs < BREAK_MS;
 }
 
-/** Why a copy that stands still is given up. Null: waiting may still save it. */
+/** Returns why a copy without progress should be aborted, or null if waiting may still let it finish. */
 export function whyStalled(view: MemberView, copy: RunningCopy, nowMs: number): string | null {
   const { source, stillMs, heardMs, workedMs, phase } = copy;
   const { streamMs, serverMs } = patienceOf(view.state.spec);
@@ -77,14 +103,18 @@ export function whyStalled(view: MemberView, copy: RunningCopy, nowMs: number): 
   if (stillMs >= Math.max(STILL_MS_MAX, serverMs)) return still;
   if (phase === AWAITS_CHECKPOINT || phase === AWAITS_FILE_LIST) return null;
   const limitMs = Math.max(HEARD_STILL_MS_MIN, streamMs, serverMs, workedMs * PAUSE_SHARE);
-  // After an outage, TCP's next try comes up to as much later as the outage has lasted.
+  // TCP backs off during an outage, so its next retransmission may come as long after the outage as the
+  // outage lasted.
   const outageMs = Math.max(0, stillMs - heardMs);
   return Math.min(stillMs, heardMs) >= limitMs + outageMs
     ? `${still}, although its source's host answers`
     : null;
 }
 
-/** Null: the source may come back, or there is no other. */
+/**
+ * Returns why a copy's source is regarded as lost, or null if the source may come back or no other source
+ * exists.
+ */
 function whyLost(view: MemberView, source: Upstream, limitMs: number, nowMs: number): string | null {
   const { following, reign } = view.state;
   const address = `${source.host}:${source.port}`;

@@ -1,4 +1,7 @@
-/** How a delayed standby replays, and what it does about it (`roadmap/0017-upstreams.md`). In doubt it stays where it is: it cannot go back. */
+/**
+ * Decides the recovery settings of a delayed standby, and when it must be restarted
+ * (`roadmap/0017-upstreams.md`). Replay cannot be undone, so in doubt the standby stays at its position.
+ */
 import { formatDuration } from "../../base/duration.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { LateReplay } from "../../cluster/managed-settings.ts";
@@ -12,21 +15,27 @@ import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
 /**
- * The steps of a standby whose timeline the primary has left. The archive may have WAL of the old timeline beyond that point. PostgreSQL replays
- * it unless it knows the new timeline, for which it looks only at its start and when it lacks WAL, and finds that timeline's first file.
+ * What a delayed standby does after the primary has switched to a newer timeline.
  *
- * - `halt`: the archive does not have that file yet, or this member does not follow the present epoch yet.
- * - `restart`: now PostgreSQL would find both.
- * - `retry-later`: it was started, and did not find the new timeline.
+ * The archive may contain WAL of the old timeline beyond the switch point. PostgreSQL replays that WAL unless
+ * it knows the new timeline and finds that timeline's first segment. It searches for a new timeline only at
+ * startup and when it runs out of WAL.
+ *
+ * - `halt`: the archive does not have that segment yet, or this member does not follow the present epoch yet.
+ * - `restart`: after a restart PostgreSQL would find both the timeline and the segment.
+ * - `retry-later`: PostgreSQL was started, and did not find the new timeline.
  */
 export type ForkStep = "halt" | "restart" | "retry-later";
 
 export interface DelayInForce extends Delay {
-  /** Absent: it may replay what the archive has. */
+  /** The pending step of a timeline switch. If absent, the standby may replay whatever the archive has. */
   readonly fork?: ForkStep;
 }
 
-/** Null: there is nothing to do. */
+/**
+ * Returns the step that a delayed standby must take because of a timeline switch, or null if no step is
+ * needed.
+ */
 export function forkStep(view: MemberView, delay: Delay): ForkStep | null {
   const { state, postgres, promises, reignKnownMs } = view;
   const own = timelineOf(postgres);
@@ -38,10 +47,11 @@ export function forkStep(view: MemberView, delay: Delay): ForkStep | null {
   if (!isSafe || promises.walEpoch !== epoch) return "halt";
   if (postgres.kind !== "standby" || postgres.late?.knownTimeline === undefined) return null;
   const { isHalted, knownTimeline, upMs = 0 } = postgres.late;
-  // It may have opened the old timeline's file already.
+  // A halted standby is restarted, because it may already have opened the old timeline's segment.
   if (isHalted === true && delay.untilMs === undefined && delay.ms !== DELAY_MS_MAX) return "restart";
   if (knownTimeline >= lineage.timeline) return null;
-  // The pause doubles with each restart, so readers have their time while the archive cannot be reached from here.
+  // The interval between restarts doubles each time, so that readers can use the standby while this host
+  // cannot reach the archive.
   return 2 * upMs >= reignKnownMs ? "restart" : "retry-later";
 }
 
@@ -50,14 +60,20 @@ function timelineOf(postgres: PostgresStatus): TimelineId | null {
   return "timeline" in postgres ? postgres.timeline : null;
 }
 
-/** The archive has a file of this timeline, and all before it. Standbys repeat what the primary has said. */
+/**
+ * Checks whether the archive has a segment of the given timeline, and thus all earlier segments. The statuses
+ * of standbys are used too, because they repeat what the primary has reported.
+ */
 function isArchived({ primary, observations }: MemberView, timeline: TimelineId): boolean {
   return [primary, ...observations.values()].some(
     (each) => Number.parseInt(each?.status.archive?.lastWal?.slice(0, 8) ?? "0", 16) >= timeline,
   );
 }
 
-/** A moment before the failover needs nothing of the new timeline, so a rescue does not wait for it. */
+/**
+ * Checks whether the target time is before the present primary was chosen. Replay to such a target needs
+ * nothing of the new timeline, so recovering deleted data does not have to wait for that timeline.
+ */
 function endsBeforeReign({ state }: MemberView, { untilMs }: Delay): boolean {
   return untilMs !== undefined && untilMs < (state.reign?.appointedAtWallMs ?? 0);
 }
@@ -69,22 +85,30 @@ function isAtTarget(postgres: PostgresStatus, { untilMs }: Delay): boolean {
   );
 }
 
-/** A `restore_command` that finds nothing. Unlike none at all, it lets the supervisor record the epoch. */
+/**
+ * A `restore_command` that finds no file. Unlike an absent command, it lets the supervisor record the epoch.
+ */
 const NO_WAL = "exit 1";
 
 /**
- * At its target PostgreSQL takes `pg_wal_replay_resume()` as the order to promote. Before it changes anything it asks the archive for a free
- * timeline, and ends if that command fails with a code above 125. It is then started again, and goes to the same moment.
+ * A `restore_command` that prevents a promotion. At the recovery target PostgreSQL treats
+ * `pg_wal_replay_resume()` as a request to promote:
+ * 1. Before it changes anything, PostgreSQL searches the archive for an unused timeline.
+ * 2. This command fails with an exit code above 125, which makes PostgreSQL exit.
+ * 3. PostgreSQL is started again, and replays to the same target.
  */
 const NO_PROMOTION = "echo 'guacamole: a delayed standby is not promoted' >&2; exit 255";
 
-/** @param restoreCommand empty: it gets no WAL from the archive, as during a failover. */
+/**
+ * Returns the recovery settings of a delayed standby.
+ * @param restoreCommand empty if the standby must get no WAL from the archive, as during a failover.
+ */
 export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand: string): LateReplay {
   const { ms, untilMs, fork } = delay;
   const isHeldBack = fork === "halt" && !endsBeforeReign(view, delay);
   const hasTarget = untilMs !== undefined && !isHeldBack && !mayBePassed(view, untilMs);
   const isHalted = fork === "halt" || restoreCommand === "" || (untilMs !== undefined && !hasTarget);
-  // A restart starts the server with these settings.
+  // The step `restart` also moves on, because the restart starts the server with these settings.
   const movesOn = untilMs === undefined || fork === "restart" || (hasTarget && fork === undefined);
   const stays =
     isAtTarget(view.postgres, delay) || (!movesOn && isAtTarget(view.postgres, { ms, untilMs: IN_PLACE_MS }));
@@ -92,7 +116,8 @@ export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand
   const getsNoWal = fork === "halt" || fork === "retry-later";
   const command = isGuarded ? NO_PROMOTION : getsNoWal ? NO_WAL : restoreCommand;
   return {
-    // With the longest delay it replays no further commit, and a reload ends that.
+    // With the maximum delay the standby replays no further commit, and a reload is enough to let it
+    // continue.
     ms: isHalted ? DELAY_MS_MAX : ms,
     ...(restoreCommand === "" ? {} : { restoreCommand: command }),
     ...(hasTarget ? { untilMs } : {}),
@@ -100,22 +125,30 @@ export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand
   };
 }
 
-/** A later moment passes the transaction before which status has shown the standby to stay. Otherwise nothing would. */
+/**
+ * Returns what the supervisor needs to scan the WAL ahead of replay for the position at which to stop. If the
+ * status shows that the standby has stopped before a transaction that locks or drops something, a later
+ * target time passes that one transaction. Without this rule no target could pass it.
+ */
 function aheadOf({ state, postgres }: MemberView, untilMs: number): NonNullable<LateReplay["ahead"]> {
   const late = postgres.kind === "standby" && postgres.isPaused === true ? postgres.late : undefined;
   const passesXid = untilMs > (late?.untilMs ?? Infinity) ? late?.shortOfXid : undefined;
   return { restoreCommand: restoreCommandOf(state.spec), ...(passesXid === undefined ? {} : { passesXid }) };
 }
 
-/** PostgreSQL does not start with a target that it has passed, and only a server that runs shows how far it is. */
+/**
+ * Checks whether replay may already be past the target time. PostgreSQL does not start with a target that it
+ * has passed, and only a running server shows its position, so a failed start is taken as evidence.
+ */
 function mayBePassed({ postgres, failedStarts }: MemberView, untilMs: number): boolean {
   if (postgres.kind !== "standby") return failedStarts > 0;
   return postgres.late === undefined || hasPassed(postgres.late, untilMs);
 }
 
 /**
- * What a standby does that follows the epoch, and replays late. PostgreSQL reads only at its start how far it is to replay. Null: it replays at
- * once.
+ * Decides what a delayed standby does while it follows the present epoch. A changed recovery target needs a
+ * restart, because PostgreSQL reads the target only at startup.
+ * @returns null if the standby has neither a delay nor a leftover target.
  */
 export function decideDelayed(
   { isPaused, late, walReceiver }: StandbyStatus,

@@ -1,30 +1,53 @@
 /**
- * How far a server raises its `wal_keep_size` for other members, and when it gives the room back. The oldest WAL is removed first, so at the
- * limit the member that is furthest behind is given up, and the others are not.
+ * Decides how far a server raises its `wal_keep_size` for other members, and when it releases the disk space
+ * again.
+ *
+ * The oldest WAL is removed first. So when the disk's limit is reached, the member that is furthest behind
+ * loses its WAL, and the other members do not.
  */
 import type { KeepSettings, WalRoom } from "../../cluster/replication/kept-wal.ts";
 import { type Room, reserveOf } from "../../cluster/status/disk-room.ts";
 import { type Distance, TREND_MS } from "./wal-needs.ts";
 
 const MB = 2 ** 20;
-/** A checkpoint that is behind its schedule reads no new settings, so the value at its start has to last until its end. */
+/**
+ * How far ahead the growth of a member's lag is projected. A checkpoint that is behind its schedule does not
+ * reload settings, so the value at the checkpoint's start must suffice until its end.
+ */
 const AHEAD_MS = 80_000;
-/** A member that receives nothing lacks all of a burst, and a checkpoint can follow that before the next look. This is less than the default. */
+/**
+ * The minimum headroom for a member that does not stream. Such a member misses all WAL of a write burst, and
+ * a checkpoint can follow the burst before the next check. The amount is less than the default
+ * `wal_keep_size`.
+ */
 const UNSEEN_BYTES = 384 * MB;
-/** A streaming member that lacks no more than this is level. */
+/** A streaming member whose lag is at most this large is regarded as caught up. */
 export const LEVEL_BYTES = 4 * MB;
-/** Bursts come in rows, and each change is a reload. */
+/**
+ * How long a raised value stays after it was last needed. Write bursts tend to repeat, and each change of the
+ * value needs a reload.
+ */
 export const LOWER_AFTER_MS = 10_000;
-/** Free space changes all the time. The value stays this far below the budget, and is changed only when it has left that margin. */
+/**
+ * The fraction of the disk budget to which the value is raised at most. Free space changes constantly, so the
+ * value is changed only when it has left a margin around that fraction.
+ */
 const MARGIN = 0.95;
-/** A fast server writes this much WAL in a few looks. */
+/**
+ * The upper bound of the free space at which a disk is regarded as nearly full. A fast server writes this
+ * amount of WAL within a few checks.
+ */
 const LAST_ROOM_BYTES = 512 * MB;
-/** A standby that reconnects asks again for the beginning of its last record. */
+/**
+ * Extra WAL to retain for a standby, because after reconnecting it requests its last record again from the
+ * beginning.
+ */
 const RESENT_BYTES = 16 * MB;
 
 /**
- * The `wal_keep_size` that is safe for these members: what they lack, and what they will lack at the end of a checkpoint if they go on falling
- * behind. A level member needs none, because a checkpoint keeps all WAL that was written since it began.
+ * Returns the `wal_keep_size` that is safe for the given members: their present lag, plus the lag that they
+ * will have added by the end of a checkpoint if they continue to fall behind. A member that has caught up
+ * needs nothing, because a checkpoint retains all WAL that was written since it started.
  */
 export function neededBytes(distances: readonly Distance[]): number {
   const each = distances.map(({ bytes, grownBytes, isStreaming, isGone }) => {
@@ -34,31 +57,43 @@ export function neededBytes(distances: readonly Distance[]): number {
   return Math.max(0, ...each);
 }
 
-/** With less free space than this a disk is about to fill. */
+/** Returns the amount of free space below which a disk is about to fill up. */
 export function lastRoomOf({ freeBytes, usedBytes }: Pick<Room, "freeBytes" | "usedBytes">): number {
   return Math.min(reserveOf(freeBytes + usedBytes), LAST_ROOM_BYTES);
 }
 
 export interface KeepView {
   readonly settings: KeepSettings;
+  /** The disk space of the file system that contains `pg_wal`. */
   readonly room: WalRoom;
+  /** The lag of each member for which WAL is retained. */
   readonly distances: readonly Distance[];
-  /** From the oldest WAL of this server to the newest. */
+  /** The distance from this server's oldest WAL position to its newest. */
   readonly heldBytes: number;
-  /** Until when a raised value stays without a need, as the decision before returned it. */
+  /**
+   * The time until which a raised value stays although it is not needed, as the previous decision returned
+   * it.
+   */
   readonly keepUntilMs: number;
 }
 
 export interface KeepDecision {
-  /** Whole megabytes. Null: as configured. */
+  /** The value for `wal_keep_size`, rounded to whole megabytes. Null if the configured value applies. */
   readonly raisedBytes: number | null;
   readonly reason: "as-configured" | "needed" | "needed-lately" | "limited-by-disk";
   readonly limitBytes: number;
-  /** The disk is tight, so all but this much of the newest WAL is removed without waiting for a checkpoint. Null: nothing is. */
+  /**
+   * Set if disk space is tight: all WAL except the newest `trimToBytes` is removed without waiting for a
+   * checkpoint. Null if nothing is removed.
+   */
   readonly trimToBytes: number | null;
   readonly keepUntilMs: number;
 }
 
+/**
+ * Decides the server's `wal_keep_size` and whether to trim WAL, from the other members' lag and the disk
+ * space.
+ */
 export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   const { ownBytes, raisedBytes } = view.settings;
   const presentBytes = raisedBytes ?? 0;
@@ -76,7 +111,8 @@ export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   };
   const forAnyBytes = Math.max(ownBytes, within(half, wantedBytes));
   const bytes = Math.max(forAnyBytes, within(all, stepOf(neededBytes(awaited))));
-  // Beyond half of the room, only the WAL that an awaited standby really lacks is safe from removal.
+  // Beyond the budget of half the disk space, only the WAL that a standby needed for commits really lacks is
+  // protected from trimming.
   const lackedBytes = Math.max(0, ...awaited.map((each) => each.bytes + RESENT_BYTES));
   const safeBytes = Math.max(forAnyBytes, Math.min(full, lackedBytes));
   const whyRaised = isHeld ? "needed-lately" : "needed";
@@ -89,32 +125,40 @@ export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   };
 }
 
-/** The highest values that the disk allows. */
+/** The highest values of `wal_keep_size` that the disk allows. */
 interface Budgets {
   /**
-   * For any member: with the `max_wal_size` that is written between two checkpoints, `pg_wal` takes half of the room. The other half is for the
-   * tables, for a checkpoint that is late, and for a rewind, which copies its source's whole `pg_wal` beside the files that are here.
+   * The budget for any member. Together with the `max_wal_size` that is written between two checkpoints,
+   * `pg_wal` then takes half of the available space. The other half is for the tables, for a late checkpoint,
+   * and for `pg_rewind`, which copies its source's whole `pg_wal` before it removes the local files.
    */
   readonly half: number;
-  /** For the standbys that commits wait for. It leaves room for `max_wal_size`, because a slot or a member process that is away prevents a trim. */
+  /**
+   * The budget for the standbys that commits wait for. It leaves space for `max_wal_size`, because a
+   * replication slot or a stopped member process can prevent trimming.
+   */
   readonly all: number;
-  /** With this much WAL the disk is about to fill. */
+  /** The amount of WAL with which the disk is about to fill up. */
   readonly full: number;
 }
 
 function budgetsOf({ room, settings, heldBytes }: KeepView): Budgets {
   const { freeBytes, usedBytes, walBytes, isShared, canTrim } = room;
-  // On a full disk no other value can be written until WAL is removed.
+  // A supervisor that cannot trim WAL gets no budget on a full disk, because no other value can be written
+  // there until WAL is removed.
   if (freeBytes < MB && canTrim !== true) return { half: 0, all: 0, full: 0 };
   const leftBytes = Math.max((walBytes + freeBytes) / 2, reserveOf(freeBytes + usedBytes));
   const half = walBytes + freeBytes - leftBytes - settings.maxWalBytes;
-  // Recycled files are room for WAL, but not for tables.
+  // Recycled segments are free space for WAL, but not for tables on the same file system.
   const roomBytes = (isShared ? Math.min(walBytes, heldBytes) : walBytes) + freeBytes;
   const full = roomBytes - lastRoomOf(room);
   return { half: Math.max(0, half), all: Math.max(0, full - settings.maxWalBytes), full: Math.max(0, full) };
 }
 
-/** WAL takes more room than the disk has to spare, and the surplus is more than a timely checkpoint leaves, or more than that spare room. */
+/**
+ * Checks whether WAL should be trimmed now. That is the case if WAL takes more than the disk's spare space,
+ * and the surplus WAL exceeds either what a timely checkpoint leaves behind or that spare space.
+ */
 function isTight({ room, settings }: KeepView, surplusBytes: number): boolean {
   const spareBytes = Math.max(0, room.freeBytes - reserveOf(room.freeBytes + room.usedBytes));
   return room.walBytes > spareBytes && surplusBytes > Math.min(settings.maxWalBytes, spareBytes);

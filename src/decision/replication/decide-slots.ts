@@ -1,7 +1,10 @@
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, stayingDataMembers } from "../cluster-view.ts";
 
-/** Replication slots that were declared once are forgotten when every member has reported that they are gone. */
+/**
+ * Proposes to remove slots from `droppedSlots` once every member with PostgreSQL has reported that it no
+ * longer has them.
+ */
 export function decideSlots({ state, observations }: ClusterView): ClusterDecision | null {
   const gone = (state.droppedSlots ?? []).filter(({ name, generation }) =>
     stayingDataMembers(state).every(({ id }) => {

@@ -1,6 +1,9 @@
 /**
- * What follows from clones and rewinds that fail. A source that has given the same error twice is passed over: a rewind becomes a clone,
- * and a clone takes another server. When none is left, `member reinit` fails, and the member tries again after pauses that grow.
+ * Decides what a member does after clones and rewinds have failed.
+ *
+ * A source that has failed twice with the same error is *exhausted*, and is skipped: a rewind is replaced by
+ * a clone, and a clone uses another server. When no source is left, the operation `member reinit` fails, and
+ * the member retries at growing intervals.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -16,24 +19,30 @@ import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
 const TRIES = 2;
-/** Errors that differ each time are no better. */
+/** A source is also exhausted after this number of failures with different errors. */
 const TRIES_MAX = 4;
 const FIRST_PAUSE_MS = 10_000;
 const PAUSE_MS_MAX = 10 * 60_000;
-/** A rewind that lacks space is tried for about ten minutes. After that a clone follows, which may be the only way to make space. */
+/**
+ * A rewind that lacks disk space is attempted this number of times, which takes about ten minutes. A clone
+ * follows, because it may be the only way to free space.
+ */
 const ROOM_TRIES = 60;
 
-/** host:port. */
+/** Returns the address of a source as `host:port`. */
 export function nameOfSource({ host, port }: Upstream): string {
   return `${host}:${port}`;
 }
 
-/** Whether its source is passed over. */
+/** Checks whether a copy has failed so often that its source is skipped. */
 export function isSpent({ sameCount, count }: FailedCopy): boolean {
   return sameCount >= TRIES || count >= TRIES_MAX;
 }
 
-/** Null: this source deserves another try. */
+/**
+ * Returns the failure that has exhausted a source for this kind of copy, or null if the source should be
+ * tried again.
+ */
 export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Upstream): FailedCopy | null {
   const name = nameOfSource(source);
   return (
@@ -42,20 +51,25 @@ export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Up
 }
 
 /**
- * What follows once a rewind's source is spent. A rewind that was refused for lack of space is tried again after each pause, also between
- * clones that fail. A member that commits may wait for tries a clone without delay.
+ * Decides what a member does once the source of its rewind is exhausted. A rewind that was refused for lack
+ * of space is retried after each interval, also between clones that fail. A member for which commits may be
+ * waiting tries a clone immediately.
  */
 export function afterSpentRewind(view: MemberView, spent: FailedCopy): "rewind" | "wait" | "clone" {
   if (!spent.why.includes(NO_ROOM_FOR_REWIND)) return "clone";
   const isCloneDue = spent.count >= ROOM_TRIES || mayCommitsWait(view);
   const hasCloneFailed =
     view.failedCopies?.some(({ kind, agoMs }) => kind === "clone" && agoMs <= spent.agoMs) === true;
-  // The start after a refused rewind may outlast the pause, so a clone that is due has its turn first.
+  // Starting PostgreSQL after a refused rewind may take longer than the retry interval. So a clone that is
+  // due is tried before the next rewind.
   if (spent.agoMs >= FIRST_PAUSE_MS && (!isCloneDue || hasCloneFailed)) return "rewind";
   return isCloneDue ? "clone" : "wait";
 }
 
-/** After a failover between two servers no rule names the former primary, and yet no commit succeeds without it. */
+/**
+ * Checks whether commits may be waiting for this member. After a failover in a cluster with two servers, the
+ * former primary is not listed as a synchronous standby, and yet no commit succeeds without it.
+ */
 function mayCommitsWait({ state, selfId, primary }: MemberView): boolean {
   const theirs = primary?.status;
   const lacksStandbys =
@@ -63,12 +77,15 @@ function mayCommitsWait({ state, selfId, primary }: MemberView): boolean {
   return lacksStandbys || isNamedByReign(state, selfId);
 }
 
-/** As a clause. */
+/** Describes a failed copy in one clause. */
 export function describeFailure({ kind, source, count, why }: FailedCopy): string {
   return `the ${kind} from ${source} has failed ${count} times: ${why}`;
 }
 
-/** The latest one, and what else was tried. @param failures at least one, the latest last. */
+/**
+ * Describes the latest failure, and names the other copies that were abandoned.
+ * @param failures at least one failure, with the latest last.
+ */
 export function describeFailures(failures: readonly FailedCopy[]): string {
   const told = failures.map((each) =>
     each === failures.at(-1) ? describeFailure(each) : `the ${each.kind} from ${each.source} was abandoned`,
@@ -76,7 +93,10 @@ export function describeFailures(failures: readonly FailedCopy[]): string {
   return told.join(", and ");
 }
 
-/** The wait after all sources have failed. Null: it is over. */
+/**
+ * Returns the plan to wait after all sources have failed, or null if the wait is over. The wait doubles with
+ * each further failure.
+ */
 export function pauseAfter(failures: readonly FailedCopy[]): Plan | null {
   const [last] = failures.toSorted((one, other) => one.agoMs - other.agoMs);
   if (last === undefined) return null;
@@ -85,7 +105,7 @@ export function pauseAfter(failures: readonly FailedCopy[]): Plan | null {
   return isOver ? null : wait("clone-failed", describeFailure(last));
 }
 
-/** The member's latest `member reinit`, also one that has ended. */
+/** Returns the member's latest `member reinit` operation, even if it has finished. */
 export function reinitOf({ state, selfId }: Pick<MemberView, "state" | "selfId">): Operation | undefined {
   return state.operations.findLast(({ kind, memberId }) => kind === "reinitialize" && memberId === selfId);
 }
@@ -95,13 +115,16 @@ interface Seen {
   readonly observations: ReadonlyMap<MemberId, Observation>;
 }
 
-/** Ends a `member reinit` whose member has run out of sources. Null: it has not, or this is another operation. */
+/**
+ * Returns the command that fails a `member reinit` operation whose member has exhausted all sources. Null if
+ * the member does not report that for this operation.
+ */
 export function failReinit(seen: Seen, { id, memberId }: Operation): Change | null {
   const status = seen.observations.get(memberId)?.status;
   if (status?.copyTrouble?.failsOperationId !== id) return null;
   const { why } = status.copyTrouble;
   const name = memberName(seen.state, memberId);
-  // Unknown data that an operator has given up stays so.
+  // Data of unknown origin that an operator has discarded stays discarded.
   const mayKeep = hasOwnData(seen, memberId) && doubtOf(seen, status) === null;
   const failed = { kind: "finish-operation", operationId: id, status: "failed" } as const;
   const keepsData = mayKeep && isUnderstoodByAll(seen.state, { ...failed, message: why, keepsData: true });
@@ -110,7 +133,10 @@ export function failReinit(seen: Seen, { id, memberId }: Operation): Change | nu
   return { ...failed, message, ...(keepsData ? { keepsData } : {}) };
 }
 
-/** Ends a `member reinit`, and takes it back. Unknown data then waits for an operator again. */
+/**
+ * Returns the command that cancels a `member reinit` operation and withdraws its request for a clone. Data of
+ * unknown origin then waits for an operator's decision again.
+ */
 export function cancelReinit(seen: Seen, { id, memberId }: Operation, by: string): Change {
   const name = memberName(seen.state, memberId);
   const keepsData = hasOwnData(seen, memberId);
@@ -125,7 +151,11 @@ export function cancelReinit(seen: Seen, { id, memberId }: Operation, by: string
   };
 }
 
-/** As it was last heard. Its supervisor starts no data that is half rewound or half removed. */
+/**
+ * Checks whether a member has usable data of this cluster, according to its last status. A server that is
+ * starting or unresponsive qualifies, because the supervisor never starts data that is half rewound or half
+ * removed.
+ */
 function hasOwnData({ state, observations }: Seen, id: MemberId): boolean {
   const postgres = observations.get(id)?.status.postgres;
   if (postgres?.kind === "starting" || postgres?.kind === "unresponsive") return true;

@@ -1,7 +1,10 @@
 /**
- * A standby whose replay stands still. PostgreSQL's process that replays WAL also starts the WAL receiver, and only when it has replayed
- * all that it has. So a pause or a long query costs nothing while the stream lasts, and keeps the standby from every new one. What holds
- * replay up is ended only if commits need this standby.
+ * Decides what to do about a standby whose WAL replay is blocked by a pause or a long query.
+ *
+ * PostgreSQL's startup process both replays WAL and starts the WAL receiver, and it starts the receiver only
+ * after replaying all WAL that it has. So blocked replay does no harm while the present stream lasts, but
+ * prevents the standby from opening a new stream. The pause or query is ended only if commits need this
+ * standby.
  */
 
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
@@ -15,22 +18,34 @@ import { type ClusterView, dataMembers, postgresAddress, statusIfHeard } from ".
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
-/** How long other standbys get to connect. Less than commits may wait before the primary is replaced. */
+/**
+ * How long other standbys are given to connect before this standby's replay is unblocked. It is less than the
+ * time for which commits may wait before the primary is replaced.
+ */
 const OTHERS_MS_MAX = 2_000;
-/** The same before a planned change ends a pause, which cannot be undone: enough for an old primary to come back. */
+/**
+ * How long other standbys are given to connect before a planned change resumes paused replay. Resuming cannot
+ * be undone, so the time is long enough for a former primary to come back.
+ */
 const OTHERS_BEFORE_PAUSE_MS_MAX = 10_000;
-/** Replay that is still held up at the same position after this time is freed by a restart. */
+/** If replay is still blocked at the same position after this time, PostgreSQL is restarted. */
 const FREEING_MS_MAX = 10_000;
-/** Replay that has moved within this time is under way. */
+/** Replay that has advanced within this time is regarded as making progress. */
 const MOVING_MS = 2_000;
 
-/** A query or a pause holds replay up. Not the pause of a delayed standby: it may be all that keeps a dropped table. */
+/**
+ * Checks whether a query or a pause blocks a standby's replay. The pause of a delayed standby is excluded,
+ * because it may be all that preserves a dropped table.
+ */
 export function isReplayHeld(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;
   return postgres.isHeldUp === true || (postgres.isPaused === true && postgres.late === undefined);
 }
 
-/** The primary runs, and has too few standbys for a commit. This standby could be one of them, and receives nothing from it. */
+/**
+ * Checks whether commits are waiting for this standby: the primary runs but has too few standbys to commit,
+ * and this standby could be one of them but receives no WAL from it.
+ */
 export function isAwaitedByCommits(view: Pick<MemberView, Awaiting>): boolean {
   const { state, selfId, postgres, primary } = view;
   const { reign } = state;
@@ -57,7 +72,11 @@ function isFedByPrimary(
   return isReceivingFrom(postgres, postgresAddress(state, reign.primaryId) ?? "");
 }
 
-/** What a standby does that is set up to follow the primary. Null: its replay is in nobody's way. */
+/**
+ * Decides what a standby that is configured to stream from the primary does while commits wait for its
+ * replay.
+ * @returns null if its replay does not delay any commit.
+ */
 export function decideHeldReplay(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
   if (!isAwaitedByCommits(view)) return null;
   const { awaitedMs = 0, replayStillMs = MOVING_MS } = view;
@@ -68,7 +87,7 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
   const isPlanned = reign.reason === "switchover" || view.state.restart != null;
   const patienceMs = isPlanned && postgres.isPaused === true ? OTHERS_BEFORE_PAUSE_MS_MAX : OTHERS_MS_MAX;
   const othersMs = mayOthersDo(view, reign) ? patienceMs : 0;
-  // With the second reason the leader does not blame the primary for commits that wait.
+  // The reason `replaying-first` keeps the leader from blaming the primary for the waiting commits.
   if (awaitedMs < othersMs)
     return wait(
       awaitedMs < OTHERS_MS_MAX ? "connecting" : "replaying-first",
@@ -77,13 +96,16 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
     );
   if (Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) >= FREEING_MS_MAX)
     return act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
-  // Without a session only the restart can end it.
+  // If the standby accepts no sessions, only the restart can unblock its replay.
   return postgres.whyShut === undefined
     ? act("freeing-replay", { kind: "free-replay", replayedLsn: postgres.replayedLsn })
     : wait("freeing-replay", null, "soon");
 }
 
-/** Enough other standbys can connect as they are, or are held up too and come earlier in the list of members. */
+/**
+ * Checks whether enough other standbys can acknowledge commits instead of this one. A standby qualifies if it
+ * can connect as it is, or if its replay is also blocked and it comes earlier in the list of members.
+ */
 function mayOthersDo(view: MemberView, reign: Reign): boolean {
   const members = dataMembers(view.state);
   const place = members.findIndex(({ id }) => id === view.selfId);
@@ -93,7 +115,7 @@ function mayOthersDo(view: MemberView, reign: Reign): boolean {
     if (at === place || member.id === reign.primaryId || seen?.isConnected !== true || postgres === undefined)
       return false;
     if (!mayAcknowledge(view, member) || delayOf(view.state.spec, member.name) !== null) return false;
-    // An old primary is on its way back.
+    // A stopped or starting server qualifies, because it may be a former primary that is rejoining.
     if (postgres.kind !== "standby")
       return ["stopped", "starting"].includes(postgres.kind) && seen.status.startProblem === undefined;
     return at < place || !isReplayHeld(postgres) || isFedByPrimary(view, reign, postgres);
@@ -102,8 +124,10 @@ function mayOthersDo(view: MemberView, reign: Reign): boolean {
 }
 
 /**
- * The leader's side: commits wait for a standby that has to replay before it connects. Neither the network nor the primary is at fault,
- * and a successor would have to replay the same WAL. Null: no standby says so.
+ * Returns the leader's decision to wait while commits need a standby that must replay WAL before it can
+ * connect. Neither the network nor the primary is at fault then, and a successor would have to replay the
+ * same WAL.
+ * @returns null if no standby reports that state.
  */
 export function awaitReplay(view: ClusterView): ClusterDecision | null {
   const names = dataMembers(view.state).flatMap(({ id, name }) => {

@@ -1,20 +1,29 @@
-/** Whether a slot on a publisher is still the one that a dropped subscription has left there. Pure. */
+/**
+ * Decides whether a slot on a publisher is still the one that a dropped subscription left there, so that it
+ * is safe to drop. The decision is a pure function.
+ */
 import type { LeftSlot, ObservedPublisher } from "../../cluster/replication/subscriptions.ts";
 
 export interface LeftSlotVerdict {
-  /** The slots that are proven to be the subscription's. */
+  /** The slots that provably belong to the dropped subscription, and can be dropped. */
   readonly drops: readonly string[];
-  /** Why one stays, as the end of a sentence. Null: none does after `drops`. */
+  /** A clause that says why a slot cannot be dropped. Null if no slot remains once `drops` are dropped. */
   readonly stays: string | null;
-  /** Somebody else has used it, so it is never proven again. */
+  /**
+   * Set if another consumer has used the slot, so that it can never again be proven to be the subscription's.
+   */
   readonly isTaken?: true;
 }
 
 /**
- * Nothing says whose a slot is. But the subscription has confirmed no more than it has received. A later slot of the same name begins beyond that
- * position, and another consumer confirms changes beyond it. `restart_lsn` would prove nothing: it follows a consumer much later.
+ * Decides which of a dropped subscription's slots can be dropped.
  *
- * @param isHeld a subscription of this cluster has that slot.
+ * PostgreSQL does not record who owns a slot. But the subscription cannot have confirmed more than it had
+ * received. A later slot of the same name starts beyond that position, and another consumer confirms changes
+ * beyond it. So a slot is the subscription's only if its confirmed position is not past the received one.
+ * `restart_lsn` would prove nothing, because it follows a consumer with a long delay.
+ *
+ * @param isHeld true if a subscription of this cluster uses the slot.
  */
 export function judgeLeftSlot(
   left: LeftSlot,
@@ -24,10 +33,10 @@ export function judgeLeftSlot(
   const stays = (why: string) => ({ drops: [], stays: why });
   if (isStandby) return stays("that server is a standby");
   if (system !== (left.system ?? system)) return stays("a different server answers at that address now");
-  // A connection string that was written by hand may lead elsewhere than to this server.
+  // A hand-written connection string with a Unix socket may lead to a server other than this one.
   if (left.system === null && left.source.hosts === undefined) return stays("its publisher is not known");
   if (isHeld) return stays("a subscription of this cluster uses the slot");
-  // A slot that PostgreSQL has given up keeps nothing.
+  // Invalidated slots are ignored, because they retain nothing.
   const keeping = slots.filter(({ database, isLost }) => database === left.source.database && !isLost);
   const slot = keeping.find(({ name }) => name === left.slot);
   if (slot?.isInUse === true) return { ...stays("the slot is in use"), isTaken: true };

@@ -1,4 +1,7 @@
-/** Which tables refuse UPDATE and DELETE for a publication, and what a change of publications does to writers and subscribers. Pure. */
+/**
+ * Determines on which tables PostgreSQL rejects UPDATE and DELETE because of a publication, and how a change
+ * of publications affects writers and subscribers. All functions are pure.
+ */
 import { PUBLISHED_OPERATIONS } from "../../cluster/replication/logical-replication.ts";
 import { type TableName, tableKey } from "../../cluster/replication/publications.ts";
 import type {
@@ -17,10 +20,14 @@ import { type WantedTable, wantedTables } from "./plan-publications.ts";
 
 const NAMED_MAX = 10;
 
-/** The columns of a key. Null: there is none. */
+/** A table's replica identity: the columns of a key, `full`, or null if the table has none. */
 type Identity = readonly string[] | "full" | null;
 
-/** @param isMeant the publications to tell of. A cure suits the others, too. */
+/**
+ * Finds the tables whose replica identity does not suit a publication.
+ * @param isMeant selects the publications to report on. A suggested identity (`cure`) suits the other
+ * publications too.
+ */
 export function refusalsIn(
   database: string,
   { publications, tables }: ObservedIdentities,
@@ -58,13 +65,16 @@ function identityOf({ identity, keys }: IdentifiedTable): Identity {
   return key?.columns ?? null;
 }
 
-/** The columns and filter with which a table is published. Null: it is not. Only through the root does a partition get an ancestor's. */
+/**
+ * Returns a function that gives the column list and row filter with which a table is published, or null if
+ * the table is not published. A partition uses an ancestor's entry only with `viaRoot`.
+ */
 function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) {
   const entries = new Map(tables.map((each) => [tableKey(each), each]));
   const isIn = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
   return (table: IdentifiedTable): PublicationEntry | null => {
     const topmost = [table, ...table.ancestors].findLast(isIn);
-    // The entries of a publication of all tables are its exceptions (`EXCEPT`, since PostgreSQL 19).
+    // In a publication of all tables, the listed tables are the exceptions (`EXCEPT`, since PostgreSQL 19).
     if (allTables ? topmost !== undefined : topmost === undefined) return null;
     const name = viaRoot ? (topmost ?? table) : table;
     return entries.get(tableKey(name)) ?? { ...name, columns: null, filtered: null };
@@ -98,7 +108,10 @@ function without<Item>(all: readonly Item[], others: readonly Item[]): readonly 
   return all.filter((each) => !others.includes(each));
 }
 
-/** A publication with a filter that PostgreSQL refuses stays as it is, so it has no effects. */
+/**
+ * Predicts the effects of changes to a database's publications. A publication with a row filter that
+ * PostgreSQL rejects is left unchanged, so it has no effects.
+ */
 export function effectsOf(
   database: string,
   changes: PublicationChanges,
@@ -113,7 +126,8 @@ export function effectsOf(
     if (spec === null || !tables.ok) continue;
     const before = after.get(name);
     const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
-    // Another `allTables` makes it anew, with PostgreSQL's default.
+    // A change of `allTables` recreates the publication, which resets `publish_generated_columns` to
+    // PostgreSQL's default.
     const sendsGenerated = before?.allTables === allTables && before.sendsGenerated;
     const shape = { name, allTables, schemas, viaRoot, operations, sendsGenerated, tables: tables.value };
     after.set(name, shape);
@@ -124,7 +138,11 @@ export function effectsOf(
   return { ...refusalsIn(database, identities, (name) => set.has(name)), widenings };
 }
 
-/** Nothing tells whether another filter lets more rows through, so each counts. So does one that a lock keeps from being compared. */
+/**
+ * Returns what a changed publication newly publishes. There is no way to know whether a different row filter
+ * passes more rows, so every changed filter is reported. So is a filter that cannot be compared because its
+ * table is locked.
+ */
 function wideningOf(
   before: PublicationShape,
   after: Omit<PublicationShape, "tables"> & { readonly tables: readonly WantedTable[] },
@@ -141,7 +159,7 @@ function wideningOf(
     if (was === null || is === null) continue;
     const name = `${was.schema}.${was.table}`;
     const isKept = wanted.get(tableKey(is))?.includes(written.get(tableKey(was)) ?? "") === true;
-    // PostgreSQL ignores the filter of a table whose schema is published, too.
+    // PostgreSQL ignores a table's row filter if the table's schema is published too.
     const wasFiltered = was.filtered !== null && !before.schemas.includes(was.schema);
     if (wasFiltered && (!isKept || after.schemas.includes(is.schema))) rows.add(name);
     if (was.columns !== null && (is.columns === null || without(is.columns, was.columns).length > 0))

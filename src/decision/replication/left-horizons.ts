@@ -1,6 +1,9 @@
 /**
- * A physical slot keeps the last horizon that its user reported. On a former primary nobody reports a newer one, and that server's own
- * feedback passes the old one on: VACUUM on the new primary would remove nothing any more.
+ * Finds physical slots on a standby whose xmin horizon is stale.
+ *
+ * A physical slot retains the last `xmin` that its consumer reported. On a former primary nobody reports a
+ * newer value, and that server's own hot standby feedback passes the old value to the new primary. VACUUM on
+ * the new primary could then remove no more rows.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
@@ -14,10 +17,10 @@ export interface LeftHorizon {
   readonly reason: "follows-primary" | "unused-since-promotion" | "unused-for-long";
 }
 
-/** Since when each slot is inactive. */
+/** For each inactive slot, by name, the time since which it has been inactive. */
 export type IdleSince = ReadonlyMap<string, number>;
 
-/** Updates the record. */
+/** Returns the times since which slots are inactive, updated with a new observation of the slots. */
 export function seeIdle(before: IdleSince, slots: readonly HoldingSlot[], nowMs: number): IdleSince {
   return new Map(
     slots.flatMap(({ name, isActive }) => (isActive ? [] : [[name, before.get(name) ?? nowMs]])),
@@ -28,13 +31,16 @@ export interface HorizonsView {
   readonly spec: ClusterSpec;
   readonly slots: readonly HoldingSlot[];
   readonly idleSince: IdleSince;
-  /** Where the present timeline began. Null: it is the first. */
+  /** The position at which the present timeline started. Null on the first timeline. */
   readonly timelineLsn: Lsn | null;
 }
 
 /**
- * The slots of a standby that are to give up their horizon. The user of an undeclared slot that was used on the present timeline may stream
- * from this standby on purpose. It is waited for as long as a silent member, and for ever if it has logical slots, which would be lost.
+ * Returns the inactive slots of a standby whose xmin horizon should be released.
+ *
+ * The consumer of an undeclared slot that was used on the present timeline may be streaming from this standby
+ * on purpose. Such a slot is given as long as an unreachable member. If it has a `catalog_xmin` it is never
+ * released, because its consumer would lose its logical slots.
  */
 export function leftHorizons(view: HorizonsView, nowMs: number): readonly LeftHorizon[] {
   const { spec, slots, idleSince, timelineLsn } = view;

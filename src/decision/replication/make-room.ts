@@ -1,4 +1,7 @@
-/** Whom the primary's member ends, so that another member gets in (`cluster/status/crowding.ts`). */
+/**
+ * Decides which WAL senders and sessions the primary's member terminates, so that another member can connect
+ * to a primary that has none left (`cluster/status/crowding.ts`).
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
@@ -10,25 +13,35 @@ import {
   SENDERS_OF_CLONE,
 } from "../../cluster/status/crowding.ts";
 
-/** A member that waits to get into the primary. */
+/** A member's need for WAL senders or connections on the primary. */
 export interface Claim {
   readonly member: string;
+  /** Whether the member needs WAL senders or ordinary connections. */
   readonly of: "sender" | "connection";
   readonly count: number;
-  /** The `application_name` under which it shows once it is in. Null: a sender with its name may be left from a broken connection. */
+  /**
+   * The `application_name` that the member has once it is connected. Null if the name proves nothing, because
+   * a WAL sender with that name may be left over from a broken connection.
+   */
   readonly name: string | null;
 }
 
 export interface Eviction extends Occupant {
   readonly of: Claim["of"];
-  /** The member that needs the place. */
+  /** The name of the member that needs the freed WAL sender or connection. */
   readonly member: string;
 }
 
-/** The parameter is named in every language. */
+/**
+ * Matches the error for a lack of WAL senders in any language, because the parameter's name is never
+ * translated.
+ */
 const NO_SENDER = /max_wal_senders/;
 
-/** By what the other members report. None while the epoch is being ended. */
+/**
+ * Returns what the other members need on the primary, judging by their statuses. The list is empty while the
+ * epoch is fenced.
+ */
 export function claimsOn(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
@@ -44,8 +57,8 @@ export function claimsOn(
 }
 
 /**
- * A standby that commits may wait for has tried to log in to this primary, in vain. If logins wait for a lock whose holder waits for a standby
- * at its commit, neither wait ever ends.
+ * Checks whether a standby that commits may wait for has failed to log in to this primary. That can be a
+ * deadlock: logins wait for a lock, and the lock's holder waits at its commit for the standby.
  */
 export function isStandbyKeptOut(
   state: ClusterState,
@@ -60,9 +73,11 @@ export function isStandbyKeptOut(
 }
 
 /**
- * The name of a member whose stream, rewind or clone this primary has refused for too many clients. Null: there is none.
+ * Returns the name of a member whose stream, rewind or clone this primary has refused because of too many
+ * clients, or null if there is none.
  *
- * @param isFull the primary's own member finds it full. Then a stream that fails in any way counts.
+ * @param isFull true if the primary's own member finds that no connection is left. A stream that fails for
+ * any reason then qualifies.
  */
 export function memberCrowdedOut(
   state: ClusterState,
@@ -88,7 +103,8 @@ function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member
   if (NO_SENDER.test(detail ?? "")) return { of: "sender", count: SENDERS_OF_CLONE, name: "guacamole_clone" };
   if (obstacles?.upstream !== undefined)
     return NO_SENDER.test(obstacles.upstream.why) ? { of: "sender", count: 1, name: null } : null;
-  // A standby takes seconds to find out why it does not get in, and commits must not wait for that.
+  // A synchronous standby that is still connecting claims a WAL sender in advance. It would take seconds to
+  // find out why it is refused, and commits must not wait that long.
   const isAwaited =
     reason === "connecting" &&
     postgres.kind === "standby" &&
@@ -97,7 +113,11 @@ function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member
   return isAwaited ? { of: "sender", count: 1, name: standbyNameOf(state, memberId) } : null;
 }
 
-/** Nobody is ended while there is room. Whoever takes the place first is the newest then, and goes at the next turn. */
+/**
+ * Chooses the WAL senders and the idle session to terminate. Nothing is terminated while there is free
+ * capacity. If another client takes the freed capacity first, that client is then the newest, and is
+ * terminated in the next iteration.
+ */
 export function decideEvictions(claims: readonly Claim[], crowd: Crowd): readonly Eviction[] {
   const unmet = (of: Claim["of"]) =>
     claims

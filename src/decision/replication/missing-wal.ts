@@ -1,3 +1,7 @@
+/**
+ * Determines whether a standby needs WAL that the primary has removed, and whether the archive can supply
+ * that WAL.
+ */
 import { formatLsn } from "../../base/lsn.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { Reign } from "../../cluster/state.ts";
@@ -5,14 +9,20 @@ import type { MemberView, WalReach } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 
-/** WAL that a standby needs, and the primary no longer has. */
+/** WAL that a standby needs and that the primary no longer has. */
 export interface Lack {
   readonly why: string;
-  /** Null: it is not known what is missing. */
+  /**
+   * The missing range, from the end of the standby's WAL to the primary's oldest WAL. Null if the range is
+   * unknown.
+   */
   readonly wal: Pick<WalReach, "untilLsn" | "primaryFromLsn"> | null;
 }
 
-/** Null: nothing is gone, as far as is known. Removed WAL never comes back. */
+/**
+ * Returns the WAL that this standby needs and the primary has removed, or null if no WAL is known to be
+ * missing. Waiting does not help, because removed WAL never comes back.
+ */
 export function whatIsGone({ walReach, isRefusedWal = false }: MemberView, reign: Reign): Lack | null {
   if (isRefusedWal)
     return { why: "the primary accepts its connections, but no longer has the WAL that it needs", wal: null };
@@ -23,7 +33,10 @@ export function whatIsGone({ walReach, isRefusedWal = false }: MemberView, reign
   return { why, wal: walReach };
 }
 
-/** How the archive can help: a primary removes only what is archived. Null: it cannot. */
+/**
+ * Returns the action that fetches the missing WAL from the archive, or null if the archive cannot help. The
+ * archive should have that WAL, because a primary removes only archived segments.
+ */
 export function fetchOf(view: MemberView, { epoch, lineage }: Reign, { wal }: Lack): Action | null {
   const restoreCommand = restoreCommandOf(view.state.spec);
   const isPledged = view.promises.pledgedEpoch >= epoch;

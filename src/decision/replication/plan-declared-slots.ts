@@ -1,6 +1,9 @@
 /**
- * The life of a declared logical slot. A mark in the data says that it was made: with the mark and without the slot it is lost. Only a
- * marked slot is dropped, and its mark with it, so a removal happens once. Pure.
+ * Plans the creation and removal of a declared logical slot, with pure functions.
+ *
+ * A replication origin in the data records that the slot was created. If the origin exists and the slot does
+ * not, the slot is lost. A slot is dropped only if it has its origin, and the origin is dropped with it, so a
+ * removal takes effect only once.
  */
 
 import {
@@ -14,16 +17,20 @@ import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
 export interface SlotView {
+  /** The name of the slot's database. */
   readonly inside: string;
   readonly slot: string;
   readonly observed: ObservedLogical;
-  /** The logical slots that are declared in any database. */
+  /** The names of the logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
-  /** It was declared when commits were last lost, and its mark may have been among them. */
+  /**
+   * True if the slot was declared when commits were last lost, so that its replication origin may have been
+   * lost with them.
+   */
   readonly isBeforeLoss: boolean;
 }
 
-/** @param spec null: it is to be dropped. */
+/** Plans the next step for one declared logical slot. @param spec null if the slot is to be dropped. */
 export function planDeclaredSlot(view: SlotView, spec: LogicalSlotSpec | null): LogicalPlan {
   const what = `logical slot ${view.slot}`;
   const next = spec === null ? removalOf(view) : nextOf(view, spec);
@@ -35,7 +42,7 @@ export function planDeclaredSlot(view: SlotView, spec: LogicalSlotSpec | null): 
 function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotStatement | string | null {
   const present = observed.slots.find(({ name }) => name === slot);
   const isHere = present?.database === inside;
-  // It gets its mark when it is made, and is dropped then.
+  // The slot gets its replication origin when its creation finishes, and is dropped after that.
   if (isHere && present.confirmedLsn === null && !present.isLost)
     return "is still being created, and is dropped after that";
   const isOwn = present === undefined ? !declaredSlots.has(slot) : isHere;
@@ -43,7 +50,10 @@ function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotSta
   return { kind: "drop-logical-slot", inside, slot, isThere: isHere };
 }
 
-/** A string is the reason why it is not as declared. */
+/**
+ * Returns the next statement for a slot that should exist, or null if none is needed. A string is the reason
+ * why the slot is not as declared.
+ */
 function nextOf(
   { inside, slot, observed, isBeforeLoss }: SlotView,
   { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
@@ -66,14 +76,18 @@ function nextOf(
     : `has the plugin ${present.plugin}, which cannot be changed: ${anew}`;
 }
 
-/** The change that takes finished removals out of the declaration, after a look that left nothing to do. Null: there are none. */
+/**
+ * Returns the change that deletes finished slot removals from the spec, or null if there are none. It is
+ * called after a check of the catalogs that found nothing to do.
+ */
 export function withoutRemovedSlots(
   { databases = {} }: DeclaredSpec,
   problems: readonly DeclaredProblem[],
 ): DeclaredChanges | null {
   const changed = Object.entries(databases).flatMap(([name, { since: _, logicalSlots = {}, ...spec }]) => {
     const own = problems.filter((each) => each.kind === "database" && each.name === name);
-    // A change of its declaration would revert what was only to be reported.
+    // A removal also stays in the spec while its database has drift, because changing the database's
+    // declaration would revert drift that was only meant to be reported.
     const isOpen = (slot: string) =>
       own.some(
         ({ what, state }) => state === "drift" || what === undefined || what === `logical slot ${slot}`,

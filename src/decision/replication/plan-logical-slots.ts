@@ -1,6 +1,7 @@
 /**
- * What one member does so that logical slots outlive the primary: every server has a physical slot for each other member, and a former
- * primary gives up the slots whose copies it now needs.
+ * Plans what one member does so that logical slots survive a change of primary. Every server has a physical
+ * slot for each other member. A former primary drops its own logical slots, so that PostgreSQL can
+ * synchronize the new primary's slots of the same names.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -16,24 +17,28 @@ import type { SlotStep } from "../../cluster/replication/replication-slots.ts";
 import { FEEDBACK_MS_MAX, SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 
 export interface LogicalSlotsView {
-  /** The other members with PostgreSQL. */
+  /** The other members that have PostgreSQL. */
   readonly others: readonly MemberId[];
   readonly seen: SeenLogicalSlots;
-  /** On a standby: the logical slots on the present primary. Null: this is the primary. */
+  /** On a standby, the logical slots of the present primary. Null if this member is the primary. */
   readonly primary: readonly LogicalSlot[] | null;
-  /** A linked site may copy them too. Absent: none does. */
+  /** True if a linked standby cluster may synchronize the logical slots too. */
   readonly hasSite?: boolean;
 }
 
-/** A member that is away may come back within this much WAL. Then it needs an archive or a clone, as without slots. */
+/**
+ * How much WAL a member's physical slot may retain while that member is unreachable. Beyond this limit the
+ * member needs the archive or a clone, as it would without slots.
+ */
 const KEPT_BYTES_MAX = 512 * 2 ** 20;
 
 export function planLogicalSlots({ others, seen, primary, hasSite }: LogicalSlotsView): readonly SlotStep[] {
   const isForSite =
     hasSite === true && (primary ?? seen.logical).some(({ isKept, isLost }) => isKept && !isLost);
   const wanted = [...others.map(memberSlotOf), ...(isForSite ? [SITE_SLOT] : [])];
-  // A standby serves nobody through them: what they keep there is from the time when it was primary.
-  // For a site that is away nothing is kept, neither WAL nor rows: the logical slots themselves keep what their copies need.
+  // On a standby nobody streams through the member slots, so any WAL that they retain dates from when the
+  // server was primary. The slot of a disconnected standby cluster retains neither WAL nor rows, because the
+  // logical slots themselves retain what their synchronized copies need.
   const keptMax = (name: string) => (primary === null && name !== SITE_SLOT ? KEPT_BYTES_MAX : 0);
   const idle = seen.members.filter(({ isActive }) => !isActive);
   const gone = idle.filter(
@@ -42,12 +47,15 @@ export function planLogicalSlots({ others, seen, primary, hasSite }: LogicalSlot
   const missing = wanted.filter((name) => !seen.members.some((slot) => slot.name === name));
   return [
     ...[...gone, ...outlivedSlots(seen, primary)].map(({ name }) => ({ kind: "drop", name }) as const),
-    // It keeps nothing before its member uses it.
+    // A new member slot retains no WAL until its member uses it.
     ...missing.map((name) => ({ kind: "create", name, isReserving: false }) as const),
   ];
 }
 
-/** On a linked site that follows. Copies go with a restart (`site/left-by-reign.ts`). */
+/**
+ * Plans the slot changes on a member of a linked standby cluster: every inactive slot that is not a
+ * synchronized copy is dropped. Dropping the copies needs a restart (`site/left-by-reign.ts`).
+ */
 export function planFollowerSlots({ logical, members }: SeenLogicalSlots): readonly SlotStep[] {
   return [...logical.filter(({ isCopy }) => !isCopy), ...members]
     .filter(({ isActive }) => !isActive)
@@ -55,8 +63,9 @@ export function planFollowerSlots({ logical, members }: SeenLogicalSlots): reado
 }
 
 /**
- * Of a former primary: its own slots keep PostgreSQL from copying those of the present one. A slot that the present primary lacks stays:
- * its consumer can continue if this member becomes primary again.
+ * Returns a former primary's own logical slots that must be dropped, because they prevent PostgreSQL from
+ * synchronizing the present primary's slots of the same names. A slot that the present primary lacks is
+ * retained, so that its consumer can continue if this member becomes primary again.
  */
 function outlivedSlots(
   { logical }: SeenLogicalSlots,
@@ -70,9 +79,9 @@ function outlivedSlots(
 }
 
 /**
- * What the member reports.
+ * Returns what the member reports about its logical slots.
  *
- * @param failure why a step failed. Null: none did.
+ * @param failure the reason why a step failed, or null if none failed.
  */
 export function describeLogicalSlots(
   { others, seen, primary }: LogicalSlotsView,
@@ -92,7 +101,10 @@ export function describeLogicalSlots(
   };
 }
 
-/** What a member of a linked site that follows reports. Only copies have a `reach`. */
+/**
+ * Returns what a member of a linked standby cluster reports about its logical slots. Only synchronized copies
+ * have a `reach`.
+ */
 export function describeFollowerSlots({
   version,
   logical,
@@ -117,7 +129,10 @@ export function describeFollowerSlots({
   };
 }
 
-/** What a primary reports of slots that were made although `wal_level` is not logical. Null: there are none. */
+/**
+ * Returns what a primary reports about logical slots that were created although the spec's `wal_level` is not
+ * `logical`. Null if there are no such slots.
+ */
 export function describeUncopiedSlots(seen: SeenLogicalSlots): LogicalStatus | null {
   const problem =
     "standbys synchronize logical slots only with wal_level = logical ('guacamole config set wal_level=logical --restart')";

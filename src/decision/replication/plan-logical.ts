@@ -1,4 +1,7 @@
-/** The steps for publications, subscriptions and logical slots of a database. Pure. */
+/**
+ * Plans the steps that bring a database's publications, subscriptions and logical slots to their declared
+ * state, with pure functions.
+ */
 
 import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
@@ -8,19 +11,22 @@ import { planDeclaredSlot } from "./plan-declared-slots.ts";
 import { planPublications } from "./plan-publications.ts";
 import { planSubscription } from "./plan-subscriptions.ts";
 
-/** What all databases share. */
+/** The inputs of the plan that are the same for all databases. */
 export interface LogicalView {
   readonly major: number;
   readonly featureLevel: number;
-  /** Subscriptions that a restore has paused. */
+  /** The subscriptions that a restore has paused. */
   readonly held: readonly SubscriptionPlace[];
-  /** The logical slots that are declared in any database. */
+  /** The names of the logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
-  /** Those of them that were declared when commits were last lost. */
+  /** The names of the logical slots that were already declared when commits were last lost. */
   readonly slotsBeforeLoss: readonly string[];
 }
 
-/** @param inside the database. */
+/**
+ * Combines the plans for one database's publications, subscriptions and logical slots.
+ * @param inside the name of the database.
+ */
 export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,

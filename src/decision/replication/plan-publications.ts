@@ -1,4 +1,4 @@
-/** The steps for the publications of a database. Pure. */
+/** Plans the steps that bring a database's publications to their declared state, with pure functions. */
 import { err, ok, type Result } from "../../base/result.ts";
 import { isSameSet } from "../../base/same-set.ts";
 import { PUBLISHED_OPERATIONS, type PublicationSpec } from "../../cluster/replication/logical-replication.ts";
@@ -14,9 +14,10 @@ import type { PublicationEntry } from "../../cluster/replication/replica-identit
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
 /**
- * A publication with a filter that PostgreSQL refuses is left as it is.
+ * Plans at most one statement for each declared publication. A publication with a row filter that PostgreSQL
+ * rejects is left unchanged.
  *
- * @param inside the database.
+ * @param inside the name of the database.
  */
 export function planPublications(
   inside: string,
@@ -41,11 +42,14 @@ export function planPublications(
 }
 
 export interface WantedTable extends PublishedTable, PublicationEntry {
-  /** What PostgreSQL shows once it was given `where`. */
+  /** The row filter as PostgreSQL prints it after it was set to `where`. */
   readonly shown: string | null;
 }
 
-/** As `TABLE t` in SQL: tables that inherit from a named one get its columns and filter, unless they are named themselves. */
+/**
+ * Returns the tables that a publication should contain. As with `TABLE t` in SQL, a table that inherits from
+ * a listed table gets that table's columns and row filter, unless it is listed itself.
+ */
 export function wantedTables(judged: readonly JudgedTable[]): Result<readonly WantedTable[], string> {
   const named = new Set(judged.map(tableKey));
   const wanted = new Map<string, WantedTable>();
@@ -76,7 +80,7 @@ function statementFor(
   const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
   const wanted = { allTables, schemas, tables, viaRoot, operations };
   if (present === undefined) return { kind: "create-publication", ...place, wanted };
-  // PostgreSQL cannot change this.
+  // ALTER PUBLICATION cannot change whether a publication covers all tables.
   if (allTables !== present.allTables) return { kind: "replace-publication", ...place, wanted };
   const own = new Map(present.tables.map((each) => [tableKey(each), each]));
   const kept = new Set(tables.filter((each) => isAsWanted(own.get(tableKey(each)), each)).map(tableKey));
@@ -96,7 +100,10 @@ function statementFor(
   return { kind: "set-publication", ...place, dropped, options: { viaRoot, operations }, added };
 }
 
-/** A filter that was set from the declared text, by 0.3.0 or by hand, shows as `where`. */
+/**
+ * Checks whether a published table has the wanted columns and row filter. A filter that was set from the
+ * declared text, by release 0.3.0 or by hand, is printed as `where` instead of `shown`, so both are accepted.
+ */
 function isAsWanted(own: PublishedTable | undefined, { columns, where, shown }: WantedTable): boolean {
   if (own === undefined) return false;
   const hasColumns = columns === null ? own.columns === null : isSameSet(columns, own.columns ?? []);

@@ -1,28 +1,38 @@
 /**
- * What one member does about the declared replication slots on its server. The primary creates them. A standby has them too, and moves them
- * on to where the primary's are, so that it keeps no more WAL than the primary, and whoever uses a slot continues there after a failover.
+ * Plans what one member does about the declared physical replication slots on its server.
  *
- * Only its user moves a slot on the primary. A primary that lacks a slot must not make up a position: standbys would move on to it, and
- * remove WAL that the user still needs. (Found by the simulation, theme slots, seed 35.)
+ * The primary creates the slots. A standby has them too, and advances them to the positions of the primary's
+ * slots. So a standby retains no more WAL than the primary, and a slot's consumer can continue on it after a
+ * failover.
+ *
+ * On the primary, only the consumer advances a slot. A primary that lacks a slot must not invent a position
+ * for it: the standbys would advance to that position, and remove WAL that the consumer still needs. (The
+ * simulation shows this with the theme `slots` and seed 35.)
  */
 import type { Lsn } from "../../base/lsn.ts";
 import type { SeenSlot, SlotStatus, SlotStep } from "../../cluster/replication/replication-slots.ts";
 
 export interface SlotsView {
   readonly declared: readonly string[];
-  /** No longer declared. */
+  /** The names of the slots that are no longer declared. */
   readonly dropped: readonly string[];
-  /** Those of them that still keep WAL for a standby that is being taken over. Absent: none. */
+  /**
+   * The dropped slots that must still retain WAL for a standby that is being adopted. If absent, there are
+   * none.
+   */
   readonly awaited?: readonly string[];
-  /** The slots with these names. */
+  /** The slots that exist on the server. */
   readonly seen: readonly SeenSlot[];
-  /** How far the slots' users are, where that is known. Null: they move the slots themselves, as on the primary. */
+  /**
+   * The position of each slot's consumer, where it is known. Null if the consumers advance the slots
+   * themselves, as on the primary.
+   */
   readonly positions: ReadonlyMap<string, Lsn> | null;
-  /** Slots for which another member keeps WAL. */
+  /** The slots for which another member retains WAL. */
   readonly heldElsewhere: ReadonlySet<string>;
-  /** Every other member has just told its slots, so `heldElsewhere` is complete. Absent: not. */
+  /** True if every other member has recently reported its slots, so that `heldElsewhere` is complete. */
   readonly areOthersKnown?: boolean;
-  /** As in `SeenSlots`. */
+  /** The position from which a slot that is created now would retain WAL. */
   readonly redoLsn: Lsn;
 }
 
@@ -38,14 +48,16 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
       const wantedLsn = positions?.get(name);
       if (slot === undefined) {
         if (positions === null) return [{ kind: "create", name, isReserving: !heldElsewhere.has(name) }];
-        // A slot that begins later than its user is would be of no use to it.
+        // A slot that starts after its consumer's position would be of no use to that consumer.
         const isCovering = wantedLsn !== undefined && redoLsn <= wantedLsn;
         return isCovering ? [{ kind: "create", name, isReserving: true }] : [];
       }
       if (!mayDrop(slot)) return [];
-      // Its user has to begin anew in any case, and a lost slot never works again.
+      // An invalidated slot never works again, and its consumer has to start over in any case.
       if (slot.isLost) return [{ kind: "drop", name }];
-      // It keeps no WAL for the sake of a member that has been cloned since, as after a restore. The next one does.
+      // A slot on the primary was created without a position because another member retained WAL for it. If
+      // no member does any more, as after a restore and the clones that follow, the slot is dropped. Its
+      // replacement then retains WAL.
       const isIdle = positions === null && slot.restartLsn === null;
       if (isIdle && areOthersKnown === true && !heldElsewhere.has(name)) return [{ kind: "drop", name }];
       const isBehind = wantedLsn !== undefined && slot.restartLsn !== null && slot.restartLsn < wantedLsn;
@@ -54,7 +66,11 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
   ];
 }
 
-/** The declared slots whose users have missed WAL, and have not come back since. */
+/**
+ * Returns the declared slots that were invalidated, so that their consumers have missed WAL, and whose
+ * consumers have not connected since.
+ * @param before the previous result.
+ */
 export function lostSlots(
   before: readonly string[],
   { declared, seen }: Pick<SlotsView, "declared" | "seen">,
@@ -65,7 +81,10 @@ export function lostSlots(
   });
 }
 
-/** The slots as the member reports them: those that exist, and those that could not be created. */
+/**
+ * Returns the slots as the member reports them: the slots that exist, and the declared slots that could not
+ * be created.
+ */
 export function describeSlots(
   { declared, dropped, seen }: Pick<SlotsView, "declared" | "dropped" | "seen">,
   failures: ReadonlyMap<string, string>,

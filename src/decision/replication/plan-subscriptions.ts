@@ -1,4 +1,8 @@
-/** The steps for the subscriptions of a database. Pure. */
+/**
+ * Plans the steps that bring a database's subscriptions to their declared state, with pure functions. The
+ * *entries* of a table, by which gaps in its changes are detected, are explained in
+ * `cluster/replication/table-record.ts`.
+ */
 
 import { hashJson } from "../../base/json-hash.ts";
 import { isSameSet } from "../../base/same-set.ts";
@@ -18,24 +22,32 @@ import { commentWith, entriesAfter, type TableRecord } from "../../cluster/repli
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
-/** In 15 an owner can give its subscription any connection, so no role is without powers there. */
+/**
+ * The first major version in which a subscription gets a dedicated unprivileged role. In PostgreSQL 15 an
+ * owner can give its subscription any connection string, so no owner is really unprivileged.
+ */
 const OWN_ROLE_FROM = 16;
 
 export interface SubscriptionView {
+  /** The name of the subscription's database. */
   readonly inside: string;
   readonly subscription: string;
   readonly observed: ObservedLogical;
-  /** Of this server. */
+  /** The major version of the local PostgreSQL. */
   readonly major: number;
-  /** The cluster's. */
+  /** The cluster's feature level. */
   readonly featureLevel: number;
-  /** A restore has paused it. */
+  /** True if a restore has paused the subscription. */
   readonly isHeld: boolean;
-  /** The logical slots that are declared in any database. */
+  /** The names of the logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
 }
 
-/** At most one step; or else what it waits for, or the reasons why it is not as declared, each as the end of a sentence. */
+/**
+ * What comes next for a subscription: one statement, something to wait for, or the reasons why the
+ * subscription is not as declared. Each text completes a sentence. An empty list of reasons means that
+ * nothing is left to do.
+ */
 type Next =
   | { readonly statement: SubscriptionStatement; readonly isUpkeep?: true }
   | { readonly waitsFor: string }
@@ -49,7 +61,10 @@ const BACKLOG = {
 } as const;
 const NEW_COPY = "To resynchronize: drop the subscription, truncate its tables, and create it again";
 
-/** @param spec null: it is to be dropped. */
+/**
+ * Plans at most one step for a declared subscription.
+ * @param spec null if the subscription is to be dropped.
+ */
 export function planSubscription(view: SubscriptionView, spec: SubscriptionSpec | null): LogicalPlan {
   const what = `subscription ${view.subscription}`;
   const next = nextOf(view, spec);
@@ -68,7 +83,9 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   const present = observed.subscriptions.get(subscription);
   if (spec === null) {
     if (present === undefined) return [];
-    // It may still name the former primary's socket, and its slot would stay. Without a record the socket may be another server's.
+    // The connection string may still name the former primary's socket, and the drop would then leave the
+    // slot behind. So the socket is corrected first, but only if the subscription has a record: without one,
+    // the socket may belong to another server.
     const here = sourceText({ source: { database: "" }, publications: [] }, observed.place).split(
       " user=",
     )[0];
@@ -114,7 +131,10 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   return obstacles.length > 0 ? obstacles : creationOf(view, spec, publisher);
 }
 
-/** libpq knows `sslrootcert=system` since 16. */
+/**
+ * Returns why the publisher's certificate cannot be verified, or null if nothing prevents that. libpq
+ * supports `sslrootcert=system` only from PostgreSQL 16 on.
+ */
 function whyNoTrust({ source }: SubscriptionSpec, major: number): string | null {
   return major < 16 && source.tls === "verify-full" && source.caFile === undefined
     ? "PostgreSQL 15 cannot use the system's CA certificates by default. Give their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt, on Red Hat /etc/pki/tls/certs/ca-bundle.crt"
@@ -126,14 +146,19 @@ function whyNoPublication({ publications }: SubscriptionSpec, publisher: Observe
   return missing.length === 0 ? null : `its publisher has no publication ${missing.join(", ")}`;
 }
 
-/** Release 0.4.0 would not give such a role the owners of new tables. */
+/**
+ * Checks whether subscriptions are owned by dedicated roles. That needs feature level 7, because release
+ * 0.4.0 would not make such a role a member of the owners of new tables.
+ */
 function getsOwnRole({ major, featureLevel }: SubscriptionView): boolean {
   return major >= OWN_ROLE_FROM && featureLevel >= 7;
 }
 
 function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: ObservedPublisher): Next {
   const { inside, subscription, observed, major, declaredSlots } = view;
-  // Nothing shows whose an existing slot is, so none is ever used or dropped. A subscription that has lost its slot would take a new one.
+  // PostgreSQL does not record who owns a slot, so an existing slot is never reused or dropped. The slot
+  // names of other subscriptions are avoided too, because a subscription that has lost its slot would start
+  // to use a new slot of that name.
   const taken = new Set([
     ...publisher.slots.map(({ name }) => name),
     ...observed.subscribedSlots.map(({ slot }) => slot),
@@ -149,7 +174,8 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
     source: sourceText(spec, observed.place),
     publications: spec.publications,
     slot,
-    // No worker starts before it has its owner.
+    // A subscription that gets a dedicated role is created disabled, so that no worker starts before the role
+    // owns it.
     isEnabled: spec.isEnabled !== false && !getsOwnRole(view),
     copiesData: spec.copiesData !== false,
     ownSource: publisher.isSelf ? spec.source.database : null,
@@ -158,7 +184,7 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
   return { statement };
 }
 
-/** All that needs no answer from the publisher. */
+/** Returns the next change that needs no answer from the publisher, or null if there is none. */
 function changeOf(
   view: SubscriptionView,
   spec: SubscriptionSpec,
@@ -166,9 +192,11 @@ function changeOf(
 ): Next | null {
   const { inside, subscription, isHeld } = view;
   const step = { kind: "set-subscription", inside, subscription } as const;
-  // Earlier releases did not make subscriptions safe: nobody has changed that by hand.
+  // This step is upkeep and not drift: earlier releases created subscriptions without this setting, so nobody
+  // has changed it by hand.
   if (!present.isSafe) return { statement: { ...step, isSafe: true }, isUpkeep: true };
-  // Without its slot it would take any later one of that name.
+  // A subscription that has lost its slot is disabled, because it would otherwise use any later slot of the
+  // same name.
   if (present.record?.isSlotLost === true)
     return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
   const isEnabled = spec.isEnabled !== false && !isHeld;
@@ -176,12 +204,17 @@ function changeOf(
   const owner = getsOwnRole(view) ? nextOwner(present.ownership) : null;
   if (owner !== null) return { statement: { ...step, kind: "own-subscription", ...owner }, isUpkeep: true };
   if (isEnabled === present.isEnabled) return null;
-  // Its first start belongs to its creation: nobody has disabled it by hand.
+  // Enabling a new subscription for the first time is part of its creation and not drift: nobody has disabled
+  // it by hand.
   const isNew = getsOwnRole(view) && present.record === null;
   return { statement: { ...step, isEnabled }, ...(isNew ? { isUpkeep: true } : {}) };
 }
 
-/** It gets another connection only to the same publisher: elsewhere, a slot of its name is somebody else's. Null: it has the declared one. */
+/**
+ * Plans a change of the subscription's connection string. The string is changed only if it leads to the same
+ * publisher, because on another server a slot of the same name belongs to somebody else.
+ * @returns null if the subscription has the declared connection string.
+ */
 function sourceOf(
   { inside, subscription, observed }: SubscriptionView,
   spec: SubscriptionSpec,
@@ -192,7 +225,8 @@ function sourceOf(
   const slot = slots.find(({ name }) => name === present.slot);
   const isOwn = spec.source.hosts === undefined;
   const isSameSystem = (present.record?.system ?? system) === system;
-  // A copy of a server has its identifier. `pg_upgrade` keeps slots, and gives the server another identifier.
+  // The system identifier alone does not identify the publisher. A physical copy of a server has the same
+  // identifier, and `pg_upgrade` preserves slots but gives the server a new identifier.
   const isMeant =
     slot === undefined
       ? isSameSystem && !isStandby && (isOwn || source === present.source)
@@ -210,13 +244,15 @@ function sourceOf(
     return [
       `its slot ${present.slot} is idle on the configured publisher, while it receives changes from another server. The configured one may be a copy of the real publisher, so the previous connection is kept`,
     ];
-  // Each member has another socket.
+  // For a publisher in this cluster the change is upkeep and not drift, because each member has a different
+  // socket.
   return {
     statement: { kind: "set-subscription", inside, subscription, source },
     ...(isOwn ? { isUpkeep: true } : {}),
   };
 }
 
+/** Returns the statement that stores a record in the subscription's comment. */
 function noted(
   { inside, subscription }: SubscriptionView,
   { comment }: ObservedSubscription,
@@ -226,8 +262,10 @@ function noted(
 }
 
 /**
- * To other publications. A change is sent by the catalogs of its own time: what is older than a publication is passed over, or fails for ever. So
- * the subscription first works off its backlog with the publications that it has. Null: it has the declared ones.
+ * Plans the switch of a subscription to other publications. The publisher decodes each change with the
+ * catalogs as they were when the change was made, so a change that is older than a publication is skipped, or
+ * fails forever. The subscription therefore first applies its backlog with the publications that it has.
+ * @returns null if the subscription has the declared publications.
  */
 function moveOf(
   view: SubscriptionView,
@@ -253,12 +291,14 @@ function moveOf(
     if (confirmedLsn < awaited.lsn) return BACKLOG;
   }
   const owed = owedTables(present, publisher);
-  // Before 18 a publication that is gone stops the subscription, so it would wait for ever.
+  // Before PostgreSQL 18 a missing publication stops the subscription, so in that case waiting for the
+  // backlog would never end.
   if (owed.length > 0 && (formerTables !== null || publisher.major >= 18)) return BACKLOG;
   const tables = Object.entries(former).map(
     ([name, entries]) => [name, entries.length === 0 ? [] : (wanted[name] ?? [])] as const,
   );
-  // Without the former publications only entries that it had already prove that nothing was passed over.
+  // If a former publication is missing, only the entries that the subscription had already recorded prove
+  // that no change was skipped.
   const record =
     formerTables === null
       ? { ...before, tables: { ...before.tables, ...Object.fromEntries(owed.map((name) => [name, []])) } }
@@ -266,13 +306,16 @@ function moveOf(
   return { statement: { ...noted(view, present, record), publications } };
 }
 
-/** The tables whose backlog is older than one of their entries. */
+/** Returns the tables that have unconfirmed changes which are older than one of the table's entries. */
 function owedTables({ record, slot }: ObservedSubscription, { slots }: ObservedPublisher): readonly string[] {
   const confirmedLsn = slots.find(({ name }) => name === slot)?.confirmedLsn ?? Number.POSITIVE_INFINITY;
   return record?.gained !== undefined && confirmedLsn < record.gained.lsn ? record.gained.tables : [];
 }
 
-/** Keeps its tables and their record in line with the publisher's. */
+/**
+ * Plans the step that keeps a subscription's tables and its record in line with the publisher, or returns the
+ * problems that remain.
+ */
 function upkeepOf(
   view: SubscriptionView,
   present: ObservedSubscription,
@@ -298,7 +341,8 @@ function upkeepOf(
     ...(gained === undefined ? {} : { gained }),
     ...(isSlotLost ? { isSlotLost } : {}),
   };
-  // First: a table that a refresh forgets must not keep its entries.
+  // The record is updated before a refresh, because a table that the refresh removes must not retain its
+  // entries.
   if (hashJson(record) !== hashJson(present.record))
     return { statement: noted(view, present, record), isUpkeep: true };
   const tables = Object.keys(publisher.tables).sort();
@@ -337,7 +381,10 @@ function whyHidden({ hidden }: ObservedPublisher): readonly string[] {
       ];
 }
 
-/** By its record. @param published absent: not known now. */
+/**
+ * Describes the losses of changes that the subscription's record shows.
+ * @param published the tables that are published now. If that is unknown, the subscribed tables are used.
+ */
 function lossesOf(
   name: string,
   { record, slot, tables }: ObservedSubscription,
@@ -361,11 +408,17 @@ function namesOf(tables: readonly string[]): string {
   return `${tables.toSorted().slice(0, NAMES_TOLD).join(", ")}${more}` || "its tables";
 }
 
-// Who owns a declared subscription. PostgreSQL runs code of its tables with that role's rights. Pure.
+// The functions below decide who owns a declared subscription. That matters because PostgreSQL runs code of
+// the subscribed tables with the owner's privileges.
 
 /**
- * Null: it stays as it is. `to: null`: it goes to the superuser, for tables of powerful roles. Never after it has had an ordinary role's
- * table: whoever changes the publication could otherwise bring that about. So its role keeps its last memberships.
+ * Decides the next change of a subscription's owner, or of its dedicated role's privileges.
+ *
+ * `to: null` gives the subscription to the superuser, which tables of privileged roles need. That never
+ * happens once the subscription has had a table of an ordinary role, because whoever can change the
+ * publication could otherwise cause it. For this reason the dedicated role retains its last memberships.
+ *
+ * @returns null if nothing changes.
  */
 export function nextOwner(present: SubscriptionOwnership): { readonly to: SubscriptionRole | null } | null {
   const { role, owner, runsAsOwner, tableOwners, powerfulOwners, memberOf, closedSchemas, isReady } = present;
@@ -378,7 +431,10 @@ export function nextOwner(present: SubscriptionOwnership): { readonly to: Subscr
   return isDone ? null : { to: { role, joins, leaves, schemas: closedSchemas } };
 }
 
-/** Why some of its tables get no changes, as the end of a sentence. Empty: its owner writes them all. */
+/**
+ * Returns a clause that says why the subscription cannot write to some of its tables. The list is empty if
+ * its owner can write to all of them.
+ */
 export function whyNotWritten(
   name: string,
   { owner, powerfulOwners, memberOf }: SubscriptionOwnership,

@@ -6,7 +6,10 @@ import { type Reign, standbyNameOf } from "../../cluster/state.ts";
 import { type ClusterView, heardStandby, isHeard } from "../cluster-view.ts";
 import { standbyOf } from "./choose-upstream.ts";
 
-/** Whether WAL of the epoch arrives at a standby: from the primary, or from the member that it should follow. */
+/**
+ * Checks whether a standby receives WAL of the epoch, from the primary or from its configured upstream. For a
+ * delayed standby, which reads the archive, it is enough to be reachable and to follow the epoch.
+ */
 export function isReceivingWal(
   view: ClusterView,
   reign: Reign,

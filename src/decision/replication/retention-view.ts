@@ -10,7 +10,10 @@ import {
 import type { ClusterState } from "../../cluster/state.ts";
 import type { SlotsView } from "./plan-slots.ts";
 
-/** The slots that this member keeps for the others, for `planSlots`: each follows the position that its owner reports. */
+/**
+ * Builds the input of `planSlots` for the slots that retain WAL on this member for the other members. Each
+ * slot is advanced to the position that its member reports.
+ */
 export function retentionView(
   state: ClusterState,
   selfId: MemberId,

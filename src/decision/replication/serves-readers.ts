@@ -1,4 +1,4 @@
-/** Which standbys readers are sent to, by a pooler or by a Service in Kubernetes. */
+/** Decides to which standbys a pooler or a Kubernetes Service sends read-only clients. */
 import type { MemberId } from "../../base/ids.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
@@ -15,10 +15,16 @@ export interface ReaderView {
 }
 
 const SILENT_MS_MIN = 3_000;
-/** A follower hears of the others twice a second. */
+/**
+ * An allowance for the age of relayed statuses: a Raft follower learns about the other members only twice a
+ * second.
+ */
 const HEARSAY_MS = 1_000;
 
-/** @param isPaused the primary is away, so no standby streams. */
+/**
+ * Checks whether read-only clients may be sent to a standby.
+ * @param isPaused true while the primary is unavailable, so that no standby can be expected to stream.
+ */
 export function servesReaders(view: ReaderView, member: Member, isPaused: boolean): boolean {
   const { state } = view;
   const observation = view.observations.get(member.id);
@@ -35,8 +41,9 @@ export function servesReaders(view: ReaderView, member: Member, isPaused: boolea
 }
 
 /**
- * A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. A
- * primary that has fallen silent since is no place for them.
+ * Checks whether the primary itself reports that it runs without this standby. A standby is the first to
+ * notice a dead primary, so a lost stream alone must not send its readers to the primary. A primary that has
+ * become unresponsive since its report cannot take the readers either.
  */
 function isLeftOut(view: ReaderView, { id }: Member): boolean {
   const { state, observations } = view;
@@ -47,7 +54,10 @@ function isLeftOut(view: ReaderView, { id }: Member): boolean {
   );
 }
 
-/** A member that was never heard is not silent. */
+/**
+ * Checks whether another member has been unresponsive for too long. The result is false for a member from
+ * which nothing was ever received.
+ */
 export function isSilent({ state, selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
   const limitMs = Math.max(SILENT_MS_MIN, patienceOf(state.spec).hostMs + HEARSAY_MS);
   return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > limitMs;

@@ -4,10 +4,12 @@ import { memberSlotOf, NOBODYS_SLOT } from "../../cluster/replication/logical-sl
 import { type ClusterState, type Reign, standbyNameOf } from "../../cluster/state.ts";
 
 /**
- * The standbys that must have a change before a consumer of logical replication gets it, by their slots.
+ * Returns the slots for `synchronized_standby_slots`: those of the standbys that must have a change before a
+ * logical replication consumer receives it.
  *
- * k of the cohort are enough: whoever ends the epoch needs the promises of all but k - 1 of it, and so of one of these. PostgreSQL waits
- * for each that is named, so those that stream through their slot come first. Without k of them consumers wait, and commits do not.
+ * Listing k of the synchronous standbys is enough. A failover needs the pledges of all but k - 1 of them, and
+ * thus of at least one listed standby. PostgreSQL waits for every listed slot, so standbys that stream
+ * through their slot are preferred. If fewer than k standbys do so, consumers wait although commits do not.
  */
 export function slotsToAwait(
   state: ClusterState,
@@ -23,7 +25,8 @@ export function slotsToAwait(
   const rank = (id: MemberId) => Number(isReady(id)) * 2 + Number(chosen.has(id));
   const rules = pendingCohort === null ? [cohort] : [cohort, pendingCohort];
   for (const { k, standbyIds } of rules) {
-    // One that counts for both rules is awaited once.
+    // A standby that is in both the present and the pending set of synchronous standbys is preferred, so that
+    // one slot serves both sets.
     const ranked = standbyIds.toSorted((a, b) => rank(b) - rank(a) || (a < b ? -1 : 1));
     for (const id of ranked.slice(0, k)) chosen.add(id);
   }

@@ -1,4 +1,7 @@
-/** What a member knows of the other end of its streams, and which of them are in the way. */
+/**
+ * Determines what a member knows about the server at the other end of its replication streams, and which of
+ * its WAL senders are abandoned.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
@@ -10,21 +13,24 @@ import type { MemberView } from "../member-view.ts";
 import { feederId, seenSource } from "../site/follow-source.ts";
 import { chooseUpstream } from "./choose-upstream.ts";
 
-/** The server that a standby streams from, or connects to. */
+/** The server from which a standby streams, or to which it is connecting. */
 export interface SeenUpstream {
-  /** host:port. */
+  /** The upstream's address, as `host:port`. */
   readonly address: string;
-  /** It is no member. */
+  /** True if the upstream is not a member but the remote source of a standby cluster. */
   readonly isFar: boolean;
-  /** When its member was heard last. Null: never. */
+  /** The time of the last contact with the upstream's member. Null if there was none. */
   readonly heardAtMs: number | null;
-  /** How much WAL it had, and when. Null: nobody who is heard says that it serves. */
+  /**
+   * The upstream's WAL position, and the time at which that position applied. Null if no reachable member
+   * reports that the upstream is running.
+   */
   readonly wal: { readonly lsn: Lsn; readonly atMs: number } | null;
   /** For how long the primary has missed acknowledgements that this standby has sent. */
   readonly unacknowledgedMs: number;
 }
 
-/** Null: there is none. */
+/** Returns what this member knows about its upstream, or null if it has no upstream. */
 export function seeUpstream(view: MemberView, nowMs: number): SeenUpstream | null {
   const address = addressOf(view);
   if (address === null) return null;
@@ -47,10 +53,14 @@ export function seeUpstream(view: MemberView, nowMs: number): SeenUpstream | nul
   };
 }
 
-/** A pause of the network is counted from a status that may be so old. */
+/** The age that an upstream's status may have when the duration of a network outage is measured from it. */
 const STATUS_AGE_MS_MAX = 500;
 
-/** An idle stream has no other sign, and the rarer looks at rest must not use up the patience. */
+/**
+ * Returns the latest time at which the WAL position in a status can be assumed to have been current. An idle
+ * stream gives no other evidence, and the longer interval between probes on an idle host must not use up the
+ * heartbeat timeout.
+ */
 function standsUntilMs({ state }: MemberView, { statusAtMs, heardAtMs }: Observation): number {
   const laterMs = Math.min(heardAtMs, statusAtMs + calmMsOf(state.spec.timing) - STATUS_AGE_MS_MAX);
   return Math.max(statusAtMs, laterMs);
@@ -69,7 +79,7 @@ function addressOf(view: MemberView): string | null {
   return memberById(state, chooseUpstream(view, reign))?.postgresAddress ?? null;
 }
 
-/** Null: no data member has this host:port. */
+/** Returns the member whose PostgreSQL has the given `host:port`, or null if there is no such member. */
 export function memberAt(
   { state, observations }: MemberView,
   address: string,
@@ -80,7 +90,7 @@ export function memberAt(
   return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
 }
 
-/** Word of it is not overdue. */
+/** Checks whether a member is connected, and its latest heartbeat is not overdue. */
 export function isHeard(
   { state }: Pick<MemberView, "state">,
   observation: Observation | undefined,
@@ -91,7 +101,10 @@ export function isHeard(
   );
 }
 
-/** TCP backs off in each direction by itself, so WAL may arrive again long before the replies do. */
+/**
+ * Returns for how long the primary has missed acknowledgements that this standby has sent. TCP backs off
+ * separately in each direction, so after an outage WAL may arrive long before the replies do.
+ */
 function unacknowledgedMs({ state, selfId, postgres }: MemberView, { status }: Observation): number {
   if (postgres.kind !== "standby" || status.postgres.kind !== "primary") return 0;
   const ownName = standbyNameOf(state, selfId);
@@ -102,8 +115,9 @@ function unacknowledgedMs({ state, selfId, postgres }: MemberView, { status }: O
 }
 
 /**
- * Which of a primary's WAL senders that count as gone only occupy a place or a slot: their standby is heard, and has another stream or
- * none. Any other may still come back to life.
+ * Returns the process ids of the primary's unresponsive WAL senders that only occupy a sender or a slot:
+ * their standby has another stream, or is reachable and reports no stream from this server. Any other
+ * unresponsive sender may still recover.
  */
 export function sendersInTheWay(
   view: MemberView,
@@ -120,7 +134,9 @@ export function sendersInTheWay(
     if (!isHeard(view, seen, nowMs)) return false;
     const theirs = seen.status.postgres;
     if (theirs.kind !== "standby") return theirs.kind === "stopped" || theirs.kind === "absent";
-    // A receiver that is only silent stays while its replay is behind, and PostgreSQL would start no other before.
+    // A sender is not abandoned while the standby's WAL receiver still names this server. A receiver that
+    // merely gets no data stays while replay is behind, and PostgreSQL would not start another one before
+    // replay has caught up.
     return !isSameAddress(theirs.walReceiver?.upstream ?? "", ownAddress);
   };
   return gone.filter(({ name }) => isLeft(name)).map(({ pid }) => pid);

@@ -1,4 +1,7 @@
-/** What a standby does about an obstacle to its replay (`cluster/replication/replay-obstacle.ts`). */
+/**
+ * Decides what a standby does about an obstacle to its WAL replay (`cluster/replication/replay-obstacle.ts`):
+ * restart, wait, or get a new clone.
+ */
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -11,7 +14,10 @@ import { act, type Plan } from "../plan.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 import { isReplayHeld } from "./held-replay.ts";
 
-/** A standby that is just changing its timeline has the same files for a moment. */
+/**
+ * How long an obstacle must last before a restart. A standby that is just switching its timeline briefly has
+ * the same WAL files as a stuck one.
+ */
 const RESTART_AFTER_MS = 1_000;
 
 const WHY_RESTART = {
@@ -20,40 +26,58 @@ const WHY_RESTART = {
   "damaged-wal": "it waits at damaged WAL that is not part of the new timeline",
 } as const;
 
-/** Stops the standby, and the next turn starts it. Null: a restart is not what it needs. */
+/**
+ * Returns the plan that stops a stuck standby, which the member's next iteration starts again. Null if the
+ * standby does not need a restart.
+ */
 export function restartIfStuck(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
   const { obstacle } = view;
   if (obstacle == null || obstacle.forMs < RESTART_AFTER_MS) return null;
   if (obstacle.kind === "damaged-wal" && !isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
-  // A restart would end a pause of replay, which may be all that keeps a dropped table.
+  // A restart would resume paused replay, and the pause may be all that preserves a dropped table.
   if (isReplayHeld(postgres)) return null;
   return { ...act("restarting-stuck", stopStandby(view)), detail: WHY_RESTART[obstacle.kind] };
 }
 
-/** The primary's timeline forks from the standby's before this position, so nobody needs the WAL there. */
+/**
+ * Checks whether the primary's timeline branches off the standby's at or before the given position, so that
+ * nobody needs the WAL from there on.
+ */
 function isLeftBehind(reign: Reign, { timeline }: StandbyStatus, lsn: Lsn): boolean {
   const fork = forkOf(reign, timeline);
   return fork !== null && fork.lsn <= lsn;
 }
 
-/** The archive may supply a whole copy of the segment. A running standby never asks its primary for WAL that it has received. */
+/**
+ * How long a standby with damaged WAL waits before it is cloned, because the archive may supply an intact
+ * copy of the segment. The primary will not: a running standby never asks for WAL that it has already
+ * received.
+ */
 const RESTORE_MS = 3_000;
 
-/** Why only a clone helps a standby of this epoch that cannot replay what it has confirmed. Null: it can, or that may still pass. */
+/**
+ * Returns why only a clone can help a standby of this epoch that cannot replay WAL which it has acknowledged.
+ * Null if the standby can replay that WAL, or if the problem may still resolve itself.
+ */
 export function whyBeyondReplay(view: MemberView, reign: Reign, postgres: StandbyStatus): string | null {
   const { state, obstacle, promises, reignKnownMs } = view;
   if (obstacle?.kind !== "damaged-wal" || promises.walEpoch !== reign.epoch) return null;
-  // On a standby cluster the source may have the same damage, and the copy would be all that is left.
+  // A member of a standby cluster is not cloned, because the source may have the same damage, and the
+  // member's data would be the only copy left.
   if (state.following != null || isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
   if (Math.min(obstacle.forMs, reignKnownMs) < RESTORE_MS) return null;
   return `${CLONE_REASONS.walDamaged} ${formatLsn(obstacle.atLsn)}`;
 }
 
 /**
- * A standby that starts fetches the damaged segment again from its beginning. The primary that sent the damage may have zeros there, which
- * would replace whole WAL. So the standby gets no connection until it has replayed all that it has confirmed.
+ * Checks whether connecting to the primary could replace intact WAL with damaged WAL:
+ * 1. A standby that starts fetches the damaged segment again from its beginning.
+ * 2. The primary that sent the damage may have zeros in that part of the segment.
+ * 3. The zeros would overwrite WAL that is intact on the standby.
  *
- * @param reachedLsn how far it is known to get.
+ * So the standby gets no connection until it has replayed all WAL that it has acknowledged.
+ *
+ * @param reachedLsn the position that the standby's replay is known to reach.
  */
 export function mayRefetchDamage(
   { confirmedWal, promises, state }: MemberView,
@@ -64,10 +88,16 @@ export function mayRefetchDamage(
   return confirmedWal.timeline === lineage?.timeline && reachedLsn < confirmedWal.lsn;
 }
 
-/** Another member is appointed within this time if it can be, and then a pause of replay stays. */
+/**
+ * How long paused replay stays paused after the fence. If another member can be chosen as successor, that
+ * happens within this time, and the pause is preserved.
+ */
 const KEEP_PAUSE_MS = 5_000;
 
-/** The pledged standby has received the WAL that the cluster doubts, and only its replay can show whether that is whole. */
+/**
+ * Checks whether a pledged standby must replay up to `doubtedLsn`. The standby has received WAL that may be
+ * zeros because segments vanished on the primary, and only replay can show whether that WAL is intact.
+ */
 export function mustReplayDoubtedWal(
   { fenceKnownMs }: MemberView,
   { doubtedLsn }: Reign,
@@ -79,10 +109,16 @@ export function mustReplayDoubtedWal(
   return replayedLsn < doubtedLsn && doubtedLsn <= receivedLsn;
 }
 
-/** A standby that has just started sleeps for moments although it has WAL left to replay. */
+/**
+ * How long a starting standby may wait for WAL before it is cloned. A standby that has just started sleeps
+ * briefly even though it has WAL left to replay.
+ */
 const INCONSISTENT_MS = 10_000;
 
-/** Why only a clone helps such a standby, if it waits for WAL before it can open. Null: that may still pass. */
+/**
+ * Returns why only a clone can help a standby with damaged WAL that waits for more WAL before it can become
+ * consistent. Null if the wait may still end by itself.
+ */
 export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }: Recovery): string | null {
   return (startingMs ?? 0) < INCONSISTENT_MS
     ? null
@@ -90,10 +126,12 @@ export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }:
 }
 
 /**
- * Standbys with damaged WAL are cloned one at a time: those that can acknowledge commits first, and then in the order of the members. The first
- * copy, for which commits may be waiting, has the primary's disk and network to itself, and the others serve readers meanwhile.
+ * Decides which member is cloned before this one. Standbys with damaged WAL are cloned one at a time: first
+ * those that can acknowledge commits, and then in the order of the members. The first clone, for which
+ * commits may be waiting, thus has the primary's disk and network to itself, and the other standbys serve
+ * readers in the meantime.
  *
- * @returns the name of the member that goes first. Null: it is this member's turn.
+ * @returns the name of the member that goes first, or null if this member may be cloned now.
  */
 export function clonedBefore({ state, selfId, observations }: MemberView): string | null {
   const isAside = (member: Member) => isNeverSynchronous(state, member);
@@ -109,7 +147,10 @@ export function clonedBefore({ state, selfId, observations }: MemberView): strin
   return first?.name ?? null;
 }
 
-/** A member that cannot be cloned now, as for lack of room or because its replay is paused, holds nobody up. */
+/**
+ * Checks whether a member is about to be cloned because of damaged WAL. A member that cannot be cloned now,
+ * for example for lack of disk space or because its replay is paused, does not delay the others.
+ */
 function isAboutToBeCloned({ status: { postgres, reason, copyTrouble } }: Observation): boolean {
   const isDamaged =
     postgres.kind === "standby" && postgres.damagedAtLsn !== undefined && postgres.isPaused !== true;

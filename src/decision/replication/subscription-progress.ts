@@ -1,30 +1,50 @@
-/** Whether a subscription makes progress. PostgreSQL restarts a worker that fails, so one look between two attempts shows nothing. Pure. */
+/**
+ * Determines with pure functions whether a subscription makes progress. PostgreSQL restarts a worker that
+ * fails, so a single probe between two attempts shows nothing, and successive probes must be compared.
+ */
 import { type Message, pidOf } from "../../cluster/monitoring/server-messages.ts";
 import type { ProgressMarks, SubscriptionSample } from "../../cluster/replication/subscriptions.ts";
 
-/** What is remembered from look to look. */
+/** What is remembered about a subscription from one probe to the next. */
 export interface Progress {
   readonly pid: number | null;
   readonly errors: number;
-  /** When its count of errors rose last. */
+  /** When the subscription's error count last increased. */
   readonly failedAtMs: number;
-  /** Since when no look has found it well. Null: the last one did. */
+  /**
+   * The time since which every probe has found the subscription unhealthy. Null if the last probe found it
+   * healthy.
+   */
   readonly unwellSinceMs: number | null;
-  /** Of the last thorough look, and which of them were the same at the one before. */
+  /** The progress fingerprints from the last thorough probe. */
   readonly marks: ProgressMarks | null;
+  /**
+   * The kind of work whose fingerprint was the same at the last two thorough probes. Null if there is none.
+   */
   readonly standing: keyof ProgressMarks | null;
-  /** Why it has made no progress for long, as a clause. Null: it has. */
+  /**
+   * A clause that says why the subscription has made no progress for a long time. Null if it is not stalled.
+   */
   readonly stall: string | null;
 }
 
-/** PostgreSQL tries again every five seconds. */
+/**
+ * A subscription is regarded as failing for this time after an error. PostgreSQL retries a failed worker
+ * every five seconds.
+ */
 const FAILING_MS = 12_000;
-/** Longer than a publisher's failover takes, or a restart of the worker. */
+/**
+ * How long a subscription must be unhealthy to be reported as stalled. It is longer than a failover of the
+ * publisher or a restart of the worker takes.
+ */
 const STALLED_MS = 30_000;
-/** A worker that reads would have ended its connection by then (`wal_receiver_timeout`). */
+/**
+ * How long a worker may receive nothing. A worker that reads from its connection would have closed it by then
+ * (`wal_receiver_timeout`).
+ */
 const SILENT_MS = 70_000;
 
-/** @param before null: it is the first look. */
+/** Updates a subscription's progress with a new probe. @param before null for the first probe. */
 export function progressAfter(before: Progress | null, sample: SubscriptionSample, nowMs: number): Progress {
   const { pid, errors, isEnabled } = sample;
   const failedAtMs =
@@ -56,12 +76,19 @@ function whyUnwell(sample: SubscriptionSample, isFailing: boolean, pidBefore: nu
   return null;
 }
 
-/** PostgreSQL translates neither the kind of a worker, nor the name of an origin or a parameter. */
+/**
+ * These patterns match log messages in any language, because PostgreSQL translates neither the kind of a
+ * worker nor the name of a replication origin or a parameter.
+ */
 const WORKER_ENDED = /logical replication [\w ]*worker.*\(PID (\d+)\)/;
 const ORIGIN = /["«»„“]\s?pg_(\d+)/;
 const NO_WORKER = /max_logical_replication_workers|max_worker_processes/;
 
-/** The last error of a subscription's workers in PostgreSQL's log, without its details, which quote rows. Null: none is there. */
+/**
+ * Finds the last error of a subscription's workers in PostgreSQL's log, or else a warning that no worker is
+ * free. The details are omitted, because they quote rows.
+ * @returns null if the log has neither.
+ */
 export function errorIn(log: readonly Message[], { id, name }: { id: number; name: string }): string | null {
   const namesIt = (each?: Message) => each?.text.split(/\s?["«»„“]\s?/).includes(name) === true;
   const naming = new Set(log.filter(namesIt).map(pidOf));
@@ -70,7 +97,8 @@ export function errorIn(log: readonly Message[], { id, name }: { id: number; nam
     if (each.severity !== "ERROR") return false;
     const pid = pidOf(each);
     const after = log.slice(at + 1, at + 6).flatMap((next) => (pidOf(next) === pid ? next.text : []));
-    // Other databases may have a subscription of the same name.
+    // The replication origin, whose name contains the subscription's OID, is checked first, because other
+    // databases may have a subscription of the same name.
     const origin = ORIGIN.exec(after.join("\n").split(WORKER_ENDED, 1).join())?.[1];
     if (origin !== undefined) return Number(origin) === id;
     if (pid !== undefined) return naming.has(pid) && workers.has(pid);

@@ -1,4 +1,7 @@
-/** From where on each other member needs WAL of this server, and how fast it falls behind. Each look adds to the one before. */
+/**
+ * Tracks from which position each other member needs this server's WAL, and how fast that member is falling
+ * behind. Each check builds on the result of the previous one.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -23,21 +26,27 @@ export interface NeedsView {
   readonly observations: ReadonlyMap<MemberId, Observation>;
 }
 
+/** From which position one member needs WAL, and how reliable that position is. */
 interface Need {
-  /** Null: it is not known. */
+  /** The position from which the member needs WAL. Null if it is unknown. */
   readonly from: Position | null;
-  /** Its WAL ends at `from`. Otherwise it ends there or later, so an older position does not prove that WAL is missing. */
+  /**
+   * True if the member's WAL ends exactly at `from`. Otherwise it ends there or later, so a `from` before
+   * this server's oldest WAL does not prove that WAL is missing.
+   */
   readonly isExact: boolean;
   readonly isStreaming: boolean;
-  /** When it last ran, worked, or was stopped on purpose. */
+  /** When the member was last seen running, doing work such as a clone, or stopped on purpose. */
   readonly aliveAtMs: number;
-  /** The position comes from another member's status, which is older than this server's last look. */
+  /**
+   * True if the position comes from another member's status, which is older than this server's last probe.
+   */
   readonly isSecondHand: boolean;
 }
 
 interface Lack extends Need {
   readonly bytes: number;
-  /** The average of `bytes` over the last `TREND_MS`. */
+  /** The moving average of `bytes` over the last `TREND_MS`. */
   readonly usualBytes: number;
   readonly isGone: boolean;
 }
@@ -46,37 +55,44 @@ export interface WalNeeds {
   readonly atMs: number;
   readonly systemIdentifier: string;
   readonly instance: string | undefined;
-  /** This server's WAL. */
+  /** The start of the WAL that this server has. `endLsn` is its end. */
   readonly fromLsn: Lsn;
   readonly endLsn: Lsn;
-  /** The WAL of the last `FRESH_MS`, with older WAL counting less and less. */
+  /**
+   * The amount of WAL that was written recently. Each byte's weight decays with the time constant `FRESH_MS`.
+   */
   readonly freshBytes: number;
   readonly members: ReadonlyMap<MemberId, Lack>;
 }
 
-/** How far a member is behind this server. */
+/** How far a member's WAL position is behind this server's. */
 export interface Distance {
   readonly id: MemberId;
   readonly bytes: number;
-  /** By how much it has fallen behind in the last `TREND_MS`. */
+  /** By how much the member's lag has grown in the last `TREND_MS`. */
   readonly grownBytes: number;
   readonly isStreaming: boolean;
-  /** This server is the primary, and its commits cannot go on without this standby. */
+  /** True if this server is the primary, and its commits cannot continue without this standby. */
   readonly isAwaited: boolean;
-  /** This server has removed WAL that the member needs, so keeping the rest is of no use. */
+  /** True if this server has removed WAL that the member needs, so that retaining the rest is of no use. */
   readonly isGone: boolean;
 }
 
+/** The period over which the growth of a member's lag is measured. */
 export const TREND_MS = 10_000;
-/** The statuses of other members do not show WAL that is younger than this. */
+/** The statuses of other members do not yet reflect WAL that was written within this time. */
 const FRESH_MS = 3_000;
-/** A reboot, or an outage of the network, is over by then. */
+/** How long WAL is retained for an unreachable member. A reboot or a network outage is over by then. */
 export const ABSENT_MS_MAX = 600_000;
+/** The status of a member is ignored after this time without contact. */
 const HEARD_MS = 10_000;
 /** The `application_name` of `pg_basebackup` in a clone. */
 const CLONE_NAME = "guacamole_clone";
 
-/** A member that this process has not seen may lack any WAL. That counts only while commits wait for it. */
+/**
+ * The need of a member that this process has never observed. Such a member may lack any WAL, which matters
+ * only while commits wait for it.
+ */
 const UNSEEN: Need = {
   from: null,
   isExact: false,
@@ -85,14 +101,19 @@ const UNSEEN: Need = {
   isSecondHand: true,
 };
 
-/** While this server does not show its WAL, what was known stays. Null: it never did. */
+/**
+ * Updates the members' WAL needs with a new check. While this server does not report its WAL range, the
+ * previous result is returned.
+ * @returns null if the server has never reported that range.
+ */
 export function seeNeeds(before: WalNeeds | null, view: NeedsView, nowMs: number): WalNeeds | null {
   const { own, state, selfId } = view;
   if (own?.postgres.kind !== "primary" && own?.postgres.kind !== "standby") return before;
   const { systemIdentifier, walFromLsn: fromLsn } = own.postgres;
   if (fromLsn === undefined) return before;
   const endLsn = own.postgres.kind === "primary" ? own.postgres.writtenLsn : own.postgres.receivedLsn;
-  // After a major upgrade no earlier position means anything.
+  // The previous result is discarded if the system identifier has changed, because after a major upgrade
+  // earlier positions are meaningless.
   const known = before?.systemIdentifier === systemIdentifier ? before : null;
   const faded = (bytes: number, spanMs: number) =>
     bytes * Math.exp(((known?.atMs ?? nowMs) - nowMs) / spanMs);
@@ -113,28 +134,39 @@ export function seeNeeds(before: WalNeeds | null, view: NeedsView, nowMs: number
   return { atMs: nowMs, systemIdentifier, instance: own.instance, ...wal, members };
 }
 
-/** A member whose position is not known needs all that this server has. */
+/**
+ * Computes how much of this server's WAL a member lacks, and whether WAL that it needs is already removed. A
+ * member whose position is unknown needs all WAL that this server has.
+ */
 function lackOf(
   state: ClusterState,
   { fromLsn, endLsn, freshBytes }: Pick<WalNeeds, "fromLsn" | "endLsn" | "freshBytes">,
   { from, isExact, isStreaming, isSecondHand }: Need,
 ): Pick<Lack, "bytes" | "isGone"> {
   const ancestors = reignFollowedBy(state)?.lineage?.ancestors ?? [];
-  // WAL beyond a fork is rewound.
+  // A member with WAL beyond a timeline switch is rewound, so it needs WAL from the switch point on.
   const forkLsn = ancestors.find(({ timeline }) => timeline === from?.timeline)?.endLsn ?? Infinity;
   const lsn = Math.min(from?.lsn ?? 0, forkLsn);
-  // The position of a member that streams may be a look behind.
+  // WAL is never regarded as removed for a streaming member, because that member's known position may be one
+  // probe old.
   const isGone = isExact && !isStreaming && lsn < fromLsn;
   const unseenBytes = isStreaming && isSecondHand ? Math.round(freshBytes) : 0;
   return { bytes: Math.max(0, endLsn - unseenBytes - (isGone ? lsn : Math.max(lsn, fromLsn))), isGone };
 }
 
-/** A delayed standby reads the archive if there is one. */
+/**
+ * Checks whether this server should retain WAL for a member. A delayed standby needs none if it can read the
+ * archive.
+ */
 function mayNeedWal(state: ClusterState, { kind, isLeaving, name }: Member): boolean {
   if (kind !== "data" || isLeaving === true || !keepsWalForMembers(state)) return false;
   return delayOf(state.spec, name) === null || restoreCommandOf(state.spec) === "";
 }
 
+/**
+ * Determines from which position a member needs WAL, from the best evidence available.
+ * @returns undefined if nothing is known about the member.
+ */
 function needOf(
   view: NeedsView,
   { id, stopped }: Member,
@@ -147,7 +179,7 @@ function needOf(
   const alive = { ...last, isStreaming: false, isSecondHand: true, aliveAtMs: nowMs };
   const work = status?.work?.kind;
   if (work === "clone") return { ...alive, from: clonedUntil(view, nowMs) ?? alive.from, isExact: false };
-  // Both end with more WAL than the member has shown.
+  // After a rewind or a fetch from the archive, the member has more WAL than its status has shown.
   if (work === "rewind" || status?.reason === "fetching-wal") return { ...alive, isExact: false };
   const [sent] = flushedBy(view, standbyNameOf(view.state, id), nowMs);
   const isSecondHand = view.state.reign?.primaryId !== view.selfId;
@@ -156,7 +188,8 @@ function needOf(
   const isOfThisSystem =
     postgres !== null && "timeline" in postgres && postgres.systemIdentifier === systemIdentifier;
   const end = isOfThisSystem ? positionOf(postgres) : null;
-  // The last status of a primary that has died is heard for a while, and it has written more since.
+  // The position of a primary is not exact: the last status of a crashed primary is still used for a while,
+  // and that primary has written more WAL since.
   if (end !== null && postgres?.kind === "primary")
     return { ...alive, from: end, isExact: false, isStreaming: view.state.reign?.primaryId === id };
   if (end !== null) {
@@ -171,7 +204,10 @@ function needOf(
     : { ...alive, from: { timeline: reach.timeline, lsn: reach.wholeLsn }, isExact: true };
 }
 
-/** Of a standby that the primary does not list. If this server is that primary, it knows better than a status that names it as the upstream. */
+/**
+ * Checks whether a standby that the primary does not list streams from another server. If this server is the
+ * primary, its own list overrides a status that names it as the upstream.
+ */
 function streamsElsewhere({ state, selfId, own }: NeedsView, standby: StandbyStatus): boolean {
   if (standby.walReceiver?.status !== "streaming") return false;
   const self = own?.postgres.kind === "primary" ? memberById(state, selfId) : undefined;
@@ -188,7 +224,10 @@ function heardStatus(
   return seen !== undefined && nowMs - seen.heardAtMs < HEARD_MS ? seen.status : null;
 }
 
-/** What the primary's WAL senders with this name were acknowledged. They also show a standby whose guacamole is away. */
+/**
+ * Returns the positions that were flushed through the primary's WAL senders with the given name, the lowest
+ * first. The senders also show a standby whose guacamole process is down.
+ */
 function flushedBy(view: NeedsView, name: string, nowMs: number): readonly Position[] {
   const primaryId = view.state.reign?.primaryId;
   const primary = primaryId === undefined ? undefined : heardStatus(view, primaryId, nowMs)?.postgres;
@@ -200,20 +239,27 @@ function flushedBy(view: NeedsView, name: string, nowMs: number): readonly Posit
     .sort((a, b) => a.lsn - b.lsn);
 }
 
-/** A clone streams WAL while it copies, so hours of copying need no WAL of hours. All such streams have one name. Null: one of them is missing. */
+/**
+ * Returns the lowest position that the running clones have received. A clone streams WAL while it copies, so
+ * hours of copying do not need hours of retained WAL. The streams of all clones have the same name, so the
+ * result is null unless every clone has its stream.
+ */
 function clonedUntil(view: NeedsView, nowMs: number): Position | null {
   const clones = view.state.members.filter(({ id }) => heardStatus(view, id, nowMs)?.work?.kind === "clone");
   const streams = flushedBy(view, CLONE_NAME, nowMs);
   return streams.length === clones.length ? (streams[0] ?? null) : null;
 }
 
-/** Whether each member that may need WAL was seen by this process. */
+/** Checks whether this process has observed every member that may need WAL. */
 export function knowsAll(state: ClusterState, selfId: MemberId, needs: WalNeeds | null): boolean {
   const isSeen = (id: MemberId) => Number.isFinite(needs?.members.get(id)?.aliveAtMs);
   return state.members.every((each) => each.id === selfId || !mayNeedWal(state, each) || isSeen(each.id));
 }
 
-/** The members that count now. A standby that commits wait for counts however long it is silent. */
+/**
+ * Returns the lag of each member for which WAL is retained now. A member that has been unreachable for more
+ * than `ABSENT_MS_MAX` is omitted, unless commits wait for it.
+ */
 export function distancesOf(state: ClusterState, selfId: MemberId, needs: WalNeeds): readonly Distance[] {
   const awaited = awaitedOf(state, selfId, needs);
   return [...needs.members].flatMap(([id, { bytes, usualBytes, isStreaming, isGone, aliveAtMs }]) => {
@@ -223,7 +269,11 @@ export function distancesOf(state: ClusterState, selfId: MemberId, needs: WalNee
   });
 }
 
-/** Commits wait for the k nearest synchronous standbys that stream. While fewer stream, any of the others may be the one that comes back. */
+/**
+ * Returns the standbys that commits wait for: the k streaming synchronous standbys with the least lag. While
+ * fewer than k stream, all synchronous standbys whose WAL still exists are returned, because any of them may
+ * be the one that comes back.
+ */
 function awaitedOf({ reign }: ClusterState, selfId: MemberId, { members }: WalNeeds): readonly MemberId[] {
   if (reign?.primaryId !== selfId) return [];
   const { standbyIds, k } = reign.cohort;

@@ -1,6 +1,10 @@
-/** Which of the primary's hot blocks a standby reads, and how fast. */
+/**
+ * Plans which of the primary's hot blocks a standby reads into the kernel's cache, and how fast it reads
+ * them.
+ */
 import { bitsOf, type HotPart, type Run, type SeenPart } from "../../cluster/replication/hot-blocks.ts";
 
+/** The indexes of `HotPart.tiers`, the hottest tier first. */
 export const TIERS = [0, 1, 2] as const;
 
 const RUN_BYTES_MAX = 256 * 1_024;
@@ -9,11 +13,14 @@ export interface PartPlan {
   readonly path: string;
   readonly missing: readonly Run[];
   readonly cached: readonly Run[];
-  /** Some blocks were left out for lack of room. */
+  /** True if some blocks were left out because the memory budget was used up. */
   readonly isCut: boolean;
 }
 
-/** The blocks of one tier that this host's file has, as far as they fit into `roomBytes`. */
+/**
+ * Plans the reads for one tier of a file part: the listed blocks that exist in this host's file, as far as
+ * they fit into `roomBytes`.
+ */
 export function planPart(part: HotPart, tier: number, found: SeenPart, roomBytes: number): PartPlan {
   const { path, blockBytes } = part;
   const digitsOf = (blocks?: string) => [...bitsOf(blocks).toString(2)].reverse();
@@ -39,7 +46,10 @@ export function bytesOf(runs: readonly Run[]): number {
 
 const BYTES_PER_MS = 32_000;
 
-/** The time that reads may take at least: 32 MB or 1,000 reads a second, so that the disk stays free for WAL. */
+/**
+ * Returns the minimum time that the given reads must take. The rate is limited to 32 MB or 1,000 reads a
+ * second, so that the disk stays free for WAL.
+ */
 export function paceMsOf(runs: readonly Run[]): number {
   return runs.reduce((sum, { bytes }) => sum + Math.max(1, bytes / BYTES_PER_MS), 0);
 }

@@ -1,3 +1,4 @@
+/** The types of a plan that brings the primary's roles and databases in line with their declarations. */
 import type {
   CatalogStatement,
   DeclaredItem,
@@ -5,22 +6,32 @@ import type {
   LogicalStatement,
 } from "../../cluster/roles/catalog.ts";
 
-/** One statement or action towards a declaration. */
+/** One statement or action that brings a role or a database closer to its declaration. */
 export interface CatalogStep {
   readonly item: DeclaredItem;
   readonly statement: CatalogStatement;
-  /** What differs: only names, never a secret. */
+  /** The part that differs from the declaration. It contains only names, never a secret. */
   readonly what: string;
-  /** It is due since this time (`ObservedCatalog.now`). Before that everything was as declared, so nobody has changed it by hand. */
+  /**
+   * The time, by the clock of `ObservedCatalog.now`, at which the step became necessary without any command,
+   * as when an old password expires. Until then the server matched the declaration, so the step does not
+   * indicate a manual change.
+   */
   readonly dueAt?: string;
-  /** It follows from something else than a change by hand, so it is no drift. */
+  /**
+   * Set if the step is routine maintenance. Its cause is not a manual change, so it is not treated as drift.
+   */
   readonly isUpkeep?: true;
 }
 
 export interface CatalogPlan {
-  /** In the order of execution. */
+  /** The steps, in the order in which they must be executed. */
   readonly steps: readonly CatalogStep[];
-  /** Impossible declarations. Nothing of them is done, except that possible privileges are granted. */
+  /**
+   * The declarations, or parts of them, that cannot be carried out. The plan has no steps for an impossible
+   * declaration. If only single parts such as privileges are impossible, it has the steps for the other
+   * parts.
+   */
   readonly impossible: readonly DeclaredProblem[];
 }
 
@@ -31,6 +42,9 @@ export interface LogicalPlan {
     readonly what: string;
     readonly isUpkeep?: true;
   }[];
-  /** Why something cannot be done, each in a sentence. `pending`: it only has to wait. */
+  /**
+   * The parts that cannot be carried out, each with a sentence that gives the reason. With the state
+   * `pending`, the part only has to wait.
+   */
   readonly unmet: readonly { readonly what: string; readonly reason: string; readonly state?: "pending" }[];
 }

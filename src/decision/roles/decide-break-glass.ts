@@ -1,8 +1,10 @@
 /**
- * Decides about break-glass access: what a member does on its host, and when the leader records an end. Pure.
+ * Pure decisions about break-glass access: what a member does on its host, and when the leader records the
+ * end of a grant.
  *
- * The order makes it safe: nobody is let in before the supervisor guards the end, and every role without an open grant is removed,
- * whoever created it.
+ * Two rules make the access safe. A grant's role is created only after the supervisor has confirmed that it
+ * enforces (guards) the grant's expiry. And every break-glass role without an open grant is removed, whoever
+ * created it.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -22,13 +24,13 @@ import type { ClusterState } from "../../cluster/state.ts";
 
 export interface BreakGlassView {
   readonly grants: readonly BreakGlassGrant[];
-  /** The grants that the supervisor guards. Null: it cannot be asked. */
+  /** The grants whose expiry the supervisor enforces. Null if the supervisor cannot be asked. */
   readonly guarded: readonly GuardedStatus[] | null;
-  /** How long this member has known each grant to be open, by its own clock. */
+  /** Returns how long this member has known a grant to be open, by the member's own clock. */
   readonly knownMs: (grantId: string) => number;
-  /** This member is the primary, and its PostgreSQL accepts writes. */
+  /** True if this member is the primary, and its PostgreSQL accepts writes. */
   readonly isPrimary: boolean;
-  /** The break-glass roles in PostgreSQL. Null: unknown. */
+  /** The break-glass roles in PostgreSQL. Null if they are not known. */
   readonly roles: readonly BreakGlassRole[] | null;
   readonly nowWallMs: number;
 }
@@ -44,14 +46,20 @@ export type BreakGlassStep =
     }
   | { readonly kind: "close-role"; readonly role: string; readonly reason: string };
 
-/** How long after its end the rules still reject the role. */
+/**
+ * How long an ended grant is still sent to the supervisor, so that `pg_hba.conf` keeps rejecting its role.
+ */
 const REMEMBERED_MS = 3_600_000;
 
-/** The next steps, in order. Each can be repeated without harm. */
+/** Returns the member's next steps, in order. Each step can be repeated without harm. */
 export function decideBreakGlass(view: BreakGlassView): readonly BreakGlassStep[] {
   return [...decideGuard(view), ...decideRoles(view)];
 }
 
+/**
+ * Returns a step that sends the grants to the supervisor, if the supervisor's list differs from the cluster
+ * state.
+ */
 function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): readonly BreakGlassStep[] {
   if (guarded === null) return [];
   const wanted = grants.flatMap((grant) => {
@@ -102,12 +110,16 @@ function decideRoles(view: BreakGlassView): readonly BreakGlassStep[] {
   return [...closing, ...opening];
 }
 
-/** The grant is open, and this host's supervisor guards an end that has not come. */
+/**
+ * Checks whether a grant is open and unexpired, and this host's supervisor is enforcing an expiry that is
+ * still in the future.
+ */
 function stands({ guarded, nowWallMs }: BreakGlassView, grant: BreakGlassGrant): boolean {
   const held = guarded?.find(({ id }) => id === grant.id);
   return isOpen(grant) && nowWallMs < (expiresAtMs(grant) ?? 0) && held?.remainingMs != null;
 }
 
+/** Returns why a break-glass role has no active grant, as the reason for removing the role. */
 function whyNone({ grants, guarded }: BreakGlassView, role: string): string {
   const grant = grants.find((each) => each.role === role);
   if (grant === undefined) return "no break-glass access is known for this role";
@@ -116,7 +128,11 @@ function whyNone({ grants, guarded }: BreakGlassView, role: string): string {
   return why ?? "this host's supervisor does not enforce its expiry yet";
 }
 
-/** The end that the leader records: the time is over by its wall clock, or by the clock of the primary's host. Null: none. */
+/**
+ * Returns the command with which the leader records the end of a grant, or null if no grant has to end. A
+ * grant ends if it was not approved in time, or if its time is over by the leader's wall clock or by the
+ * clock of the primary's host.
+ */
 export function decideEnd(
   grants: readonly BreakGlassGrant[],
   primary: BreakGlassStatus | undefined,
@@ -135,7 +151,10 @@ export function decideEnd(
   return null;
 }
 
-/** Sorts a host's records of local access: those that are in the cluster state, and those that are not yet. */
+/**
+ * Splits a host's records of local access. `told` has the ids of the records that are already in the cluster
+ * state, and `changes` has the commands that add the others.
+ */
 export function decideLocalAccess(
   { localAccess = [] }: ClusterState,
   memberId: MemberId,

@@ -1,4 +1,7 @@
-/** Lets a drop take only the object that it was declared for. Pure. */
+/**
+ * Ensures that a declared drop removes only the object for which it was declared, and not a restored or later
+ * object of the same name (`cluster/roles/drop-targets.ts`). All functions are pure.
+ */
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
@@ -11,9 +14,9 @@ import {
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 
 /**
- * The targets that must be noted before a plan is carried out.
- *
- * @param isStale the drop may have been carried out already, with no note of it.
+ * Returns the targets of drops that must be recorded before a plan is carried out.
+ * @param isStale is true for a drop that may already have been carried out without a recorded target. Such a
+ * drop is disabled.
  */
 export function newTargets(
   declared: DeclaredSpec,
@@ -29,8 +32,10 @@ export function newTargets(
 }
 
 /**
- * The plan without the drops of restored or later objects, which it reports. A role that is known to be a later one is no problem:
- * `replaced` names the declarations that have nothing left to drop, and are to end.
+ * Removes from the plan the drops of restored or later objects, and reports each as drift.
+ *
+ * A role that is known to be a later role of the same name is not reported. Instead, `replaced` lists the
+ * declarations of such roles that have nothing left to drop, so that the caller removes these declarations.
  */
 export function withDropsGuarded(
   plan: CatalogPlan,
@@ -58,7 +63,10 @@ export function withDropsGuarded(
   return { steps, impossible, replaced: [...replaced] };
 }
 
-/** Null, or 0 for a role: it does not exist. Undefined: its database was not read. */
+/**
+ * Returns the OID of the drop's object. If the object does not exist, the result is 0 for a role and null
+ * otherwise. The result is undefined if the object's database was not read.
+ */
 function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: ObservedCatalog) {
   if (sort === "role") return roles.get(name)?.oid ?? 0;
   if (inside === null) return databases.get(name)?.oid ?? null;
@@ -66,7 +74,11 @@ function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: Obser
   return extensions === undefined ? undefined : (extensions.get(name)?.oid ?? null);
 }
 
-/** The logins of a role go with it, so a role is known by its declaration, unless each login has a target of its own. */
+/**
+ * Returns the key of the object that a drop step removes, in the form of `placeOfDrop`. A role's logins are
+ * dropped with the role, so they use the key of the role's declaration. With `isOnce`, however, each login
+ * has its own target and its own key.
+ */
 function placeOf({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
   if (statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce === true)
     return JSON.stringify(["role", statement.role, null]);

@@ -7,11 +7,14 @@ import { planDatabases } from "./plan-databases.ts";
 import { planRoles } from "./plan-roles.ts";
 
 /**
- * Compares the declaration with the primary's catalogs, and returns the necessary steps in order: owners before their objects, drops
- * last. Pure: the same input gives the same plan, and after a plan was carried out nothing is left to do.
+ * Compares the declarations with the primary's catalogs, and returns the necessary steps in order: owners
+ * before their objects, and drops last.
  *
- * @param held subscriptions that a restore has paused.
- * @param slotsBeforeLoss as in the cluster state.
+ * The function is pure, so the same input gives the same plan. Once a plan and its follow-up plans have been
+ * carried out, only impossible declarations remain.
+ * @param held the subscriptions that a restore has paused.
+ * @param slotsBeforeLoss the logical slots that were declared when commits were last lost, and that must not
+ * be created again.
  */
 export function planCatalog(
   declared: DeclaredSpec,

@@ -1,4 +1,7 @@
-/** The steps for databases and their contents. Pure. */
+/**
+ * Plans the statements that bring databases and their contents in line with their declarations. All functions
+ * are pure.
+ */
 import { nothingLeft } from "../../base/assert.ts";
 import { isSameSetting } from "../../cluster/parameters/setting-list.ts";
 import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
@@ -37,7 +40,10 @@ interface DatabasePlan {
 
 const UNREAD = "The database cannot be read: it accepts no connections, or its catalogs are locked.";
 
-/** The steps for databases. The contents of a new one come with the next plan. */
+/**
+ * Returns the steps for all declared databases. The contents of a database that does not exist yet are
+ * planned in the next plan, after its creation.
+ */
 export function planDatabases(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
@@ -98,7 +104,10 @@ export function planDatabases(
   return { creations, changes, inside, drops, impossible };
 }
 
-/** Each field has its steps in one of the functions below: a new one does not compile before it is named here. */
+/**
+ * Ensures at compile time that every field of `DatabaseSpec` is handled by one of the functions below. A new
+ * field does not compile until it is named here.
+ */
 function requireSteps({
   since,
   isTrusted,
@@ -186,20 +195,27 @@ function namedInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): read
   ]);
 }
 
-/** A role without any privileges need not exist. */
+/**
+ * Returns the roles that must exist to receive these privileges. A role whose list of privileges is empty
+ * need not exist.
+ */
 function namedIn(privileges: Readonly<Record<string, readonly string[]>> = {}): readonly string[] {
   return Object.entries(privileges).flatMap(([role, wanted]) =>
     role === EVERYBODY || wanted.length === 0 ? [] : [role],
   );
 }
 
+/**
+ * Checks whether a role exists, or will exist after the plan. A role that is declared to be dropped is
+ * treated as missing.
+ */
 function isKnown(role: string, declared: DeclaredSpec, { roles }: ObservedCatalog): boolean {
   const spec = roleSpecOf(declared, role);
   return spec === null ? roles.has(role) : spec.isAbsent !== true;
 }
 
 function creation(name: string, { owner, template, encoding, locale }: DatabaseSpec): CatalogStep {
-  // Another encoding or locale than the default template's needs the empty template.
+  // An encoding or locale that differs from the default template's needs the empty template `template0`.
   const from = template ?? (encoding === undefined && locale === undefined ? undefined : "template0");
   const statement: DatabaseStatement = {
     kind: "create-database",
@@ -212,7 +228,10 @@ function creation(name: string, { owner, template, encoding, locale }: DatabaseS
   return step(name, statement, "it is missing");
 }
 
-/** For a missing database: compared with a new one. */
+/**
+ * Returns the steps that change a database's owner, connection limit, settings and privileges. A database
+ * that does not exist yet is compared with a newly created one.
+ */
 function changeSteps(
   database: string,
   spec: DatabaseSpec,
@@ -230,7 +249,7 @@ function changeSteps(
     if (!isSame)
       steps.push(step(database, { kind: "set-database", database, name, value }, `settings ${name}`));
   }
-  // The default privileges of a new database are known only once it exists.
+  // The initial privileges of a new database are known only once it exists.
   if (present === undefined) return steps;
   const granted = differences(spec.privileges ?? {}, present.privileges);
   for (const { role, missing, surplus } of granted) {
@@ -256,7 +275,10 @@ function differences(wanted: Readonly<Record<string, readonly string[]>>, presen
 
 const NO_PRIVILEGES: ReadonlySet<string> = new Set();
 
-/** Schemas before the extensions in them. Drops go the other way round. */
+/**
+ * Returns the steps inside a database. Schemas are created before the extensions in them, and are dropped
+ * after them.
+ */
 function insideSteps(
   database: string,
   spec: DatabaseSpec,

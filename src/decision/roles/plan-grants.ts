@@ -1,4 +1,7 @@
-/** The steps for privileges on a database's objects. Pure. */
+/**
+ * Plans the `GRANT` and `REVOKE` statements that give the objects of a database their declared privileges.
+ * The functions are pure.
+ */
 import type {
   InsideStatement,
   ObjectName,
@@ -21,26 +24,31 @@ import {
 
 interface GrantPlan {
   readonly steps: readonly { readonly statement: InsideStatement; readonly what: string }[];
-  /** Impossible parts, one sentence each. The others are done. */
+  /**
+   * One sentence for each part of the declaration that cannot be applied. The other parts are applied all the
+   * same.
+   */
   readonly unmet: readonly string[];
 }
 
-/** What else the plan depends on. */
+/** What the plan depends on, besides the declaration of the database. */
 export interface GrantContext {
   readonly database: string;
+  /** The observed contents of the database. */
   readonly inside: ObservedInside;
   /** PostgreSQL's major version. */
   readonly major: number;
+  /** Whether the database was declared with the scope `admin`. */
   readonly isTrusted: boolean;
-  /** Whether a role has a superuser's power. */
+  /** Returns whether a role has the rights of a superuser. */
   readonly isPowerful: (role: string) => boolean;
 }
 
-/** `GRANT MAINTAIN`. */
+/** The first major version of PostgreSQL that has the privilege `MAINTAIN`. */
 const MAINTAIN_FROM = 17;
-/** Objects per statement. */
+/** The maximum number of objects that one statement names. */
 const NAMES_MAX = 50;
-/** Names per sentence. */
+/** The maximum number of names that a message lists. */
 const NAMES_TOLD = 5;
 const ONLY_ADMIN = "only a token of scope 'admin' may grant this";
 const NOUNS: Readonly<Record<ObjectKind, string>> = {
@@ -51,7 +59,10 @@ const NOUNS: Readonly<Record<ObjectKind, string>> = {
   columns: "column",
 };
 
-/** The privileges to grant and revoke in a database, on existing and future objects. */
+/**
+ * Plans the privileges to grant and revoke in a database: those on existing objects, and the default
+ * privileges for future objects.
+ */
 export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan {
   const plans = Object.entries(spec.schemas ?? {}).flatMap(([schema, each]) => {
     if (each === null || !context.inside.schemas.has(schema)) return [];
@@ -79,7 +90,11 @@ function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): 
   return plans;
 }
 
-/** PostgreSQL revokes column privileges together with the table's. Desired ones are granted again. */
+/**
+ * Returns the columns with the privileges that remain after the planned revocations on their tables.
+ * PostgreSQL revokes a column's privileges together with the table's, so the declared ones must be granted
+ * again.
+ */
 function leftOfColumns(
   columns: readonly ObservedObject[],
   plans: readonly GrantPlan[],
@@ -123,7 +138,7 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
           dangerous.set(what, (dangerous.get(what) ?? new Set<string>()).add(object.name));
         const privileges = change.privileges.filter((each) => !held.includes(each));
         if (privileges.length === 0) continue;
-        // A statement about columns concerns one table.
+        // A statement about columns can name only one table, so columns are grouped by their table.
         const table = kind === "columns" ? object.name : null;
         const key = JSON.stringify([role, change.isGrant, privileges, table]);
         const group = groups.get(key) ?? { names: [], change: { ...change, privileges } };
@@ -151,7 +166,10 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
   return { steps, unmet: [...unmet] };
 }
 
-/** The desired privileges of each role on one object. An entry for the object wins over one for all objects. */
+/**
+ * Returns the declared privileges of each role on one object. For each role, an entry that names the object
+ * overrides the entry for all objects.
+ */
 function grantsOf(
   object: ObservedObject,
   wanted: ObjectGrants,
@@ -166,6 +184,7 @@ function grantsOf(
   return new Map(said.flatMap(([, grants]) => Object.entries(grants)));
 }
 
+/** Returns a sentence for each declared object that does not exist. */
 function missing(
   schema: string,
   kind: ObjectKind,
@@ -184,17 +203,24 @@ function missing(
   });
 }
 
-/** `total(integer)`, `orders(total)`, `orders`. */
+/**
+ * Formats the name of an object: `total(integer)` for a function, `orders(total)` for a column, and `orders`
+ * for a table.
+ */
 function textOf({ name, detail }: ObjectName): string {
   return detail === null ? name : `${name}(${detail})`;
 }
 
+/** Checks whether the key names this function with its argument types, or this column with its table. */
 function isExactly(key: string, object: ObjectName): boolean {
   const text = textOf(object);
   return object.detail !== null && (key === text || detailedKey(key) === text);
 }
 
-/** Privileges that give the power of the object's owner, with the reason why they are held back. */
+/**
+ * Returns the requested privileges that must be withheld, because they would give the rights of a privileged
+ * owner and the declaration was not made with the scope `admin`.
+ */
 function whyHeld(
   kind: ObjectKind,
   { owner, isDangerous, privileges }: ObservedObject,
@@ -202,25 +228,27 @@ function whyHeld(
   { isTrusted, isPowerful }: GrantContext,
 ): readonly ObjectPrivilege[] {
   if (isTrusted || !isPowerful(owner)) return [];
-  // A trigger runs with the rights of whoever writes to the table, and its owner does.
+  // A trigger runs with the rights of the role that writes to the table, and the privileged owner writes to
+  // it too.
   if (kind === "tables") return granted.filter((each) => each === "trigger");
   const isForAll = privileges.get(EVERYBODY)?.has("execute") === true;
   return kind === "functions" && isDangerous && !isForAll ? granted : [];
 }
 
 interface DefaultsSpec {
-  /** Null: in all schemas. */
+  /** Null if the default privileges apply in all schemas. */
   readonly schema: string | null;
   readonly creator: string;
   readonly grants: DefaultGrants;
-  /** The desired defaults in all schemas. */
+  /** The default privileges that are declared for all schemas of the database. Empty if `schema` is null. */
   readonly above: DefaultGrants;
 }
 
 function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context: GrantContext): GrantPlan {
   const { database, inside, isTrusted, isPowerful } = context;
   const present = inside.defaults.get(creator);
-  // The schema is created before the next look.
+  // The role `creator` does not exist yet. Its default privileges are planned at the first check after it was
+  // created.
   if (present === undefined) return { steps: [], unmet: [] };
   const where = schema === null ? "" : ` in schema ${schema}`;
   if (!isTrusted && isPowerful(creator))
@@ -268,6 +296,10 @@ interface Change {
   readonly privileges: readonly ObjectPrivilege[];
 }
 
+/**
+ * Returns the grant and the revocation, as far as needed, that leave the role with exactly the wanted
+ * privileges.
+ */
 function changes(role: string, wanted: Grants[string], present: ObservedPrivileges): readonly Change[] {
   const now = present.get(role) ?? new Set();
   const asked: readonly string[] = wanted;
@@ -279,7 +311,10 @@ function changes(role: string, wanted: Grants[string], present: ObservedPrivileg
   ];
 }
 
-/** The privileges that this version of PostgreSQL knows. */
+/**
+ * Returns the requested privileges that this version of PostgreSQL supports, and the reason if one was left
+ * out.
+ */
 function known(asked: Grants[string], { major }: GrantContext) {
   if (major >= MAINTAIN_FROM || !asked.includes("maintain")) return { possible: asked, reason: null };
   return {

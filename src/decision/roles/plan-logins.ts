@@ -1,19 +1,28 @@
-/** The PostgreSQL roles of a declared role whose password is rotated (`roadmap/0013-login-pairs.md`). Pure. */
+/**
+ * Derives the PostgreSQL roles that a declared role needs. A role whose password is rotated has two login
+ * roles besides itself, such as `app_a` and `app_b` (`roadmap/0013-login-pairs.md`). The functions are pure.
+ */
 import type { ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
 import type { Login, LoginPair, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 
-/** A role on the server, and its desired state. */
+/** A role on the server, with its desired state. */
 export interface RoleSubject {
-  /** The declared role that it belongs to. */
+  /** The name of the declared role that this server role belongs to. */
   readonly item: string;
   readonly name: string;
   readonly spec: RoleSpec;
-  /** Its desired state changed at this time by PostgreSQL's clock, without a command. */
+  /**
+   * The time, by PostgreSQL's clock, at which the desired state changed without a command, because the old
+   * password expired.
+   */
   readonly dueAt?: string;
 }
 
-/** The server roles that a declared role needs. Most need only themselves. */
+/**
+ * Returns the server roles that a declared role needs. Without password rotation, that is only the role
+ * itself.
+ */
 export function subjectsOf(item: string, spec: RoleSpec, observed: ObservedCatalog): readonly RoleSubject[] {
   const { logins, ...rest } = spec;
   if (logins === undefined) return [{ item, name: item, spec }];
@@ -32,13 +41,16 @@ export function subjectsOf(item: string, spec: RoleSpec, observed: ObservedCatal
     const isPrevious = login === logins.previous.login;
     if (login === logins.newest || (isPrevious && end === "overlapping"))
       subjects.push({ item, name, spec: loginSpec(item, { ...rest, ...good(logins, login) }, owner) });
-    // This login has ended. If somebody has dropped it, it is not created again.
+    // The old login has expired, and is locked. If somebody has dropped it, it is not created again.
     else if (isPrevious && observed.roles.has(name)) subjects.push({ item, name, spec: ended, dueAt });
   }
   return subjects;
 }
 
-/** Why a role with this name belongs to somebody else, in a sentence. Null: it does not exist, or is a login of this role. */
+/**
+ * Returns a sentence if an unrelated role has the name that a login needs. Returns null if no role has the
+ * name, or if the existing role is this login.
+ */
 export function whyForeign({ item, name, spec }: RoleSubject, { roles }: ObservedCatalog): string | null {
   const present = roles.get(name);
   if (name === item || present === undefined || spec.password == null) return null;
@@ -48,8 +60,10 @@ export function whyForeign({ item, name, spec }: RoleSubject, { roles }: Observe
     : `Another role has the name ${name}, which a login of ${item} needs for password rotation. Rename or drop that role. If it is meant to be that login, grant ${item} to it.`;
 }
 
+/** The attributes of a role that can no longer log in. */
 const ENDED = { login: false, password: null } as const;
 
+/** Returns the expiry and, if it is known, the verifier of a login whose password still works. */
 function good(logins: LoginPair, login: Login) {
   const password = logins[`${login}Verifier` as const];
   return {
@@ -58,7 +72,10 @@ function good(logins: LoginPair, login: Login) {
   };
 }
 
-/** A login starts its sessions as the role, with all the role's settings. */
+/**
+ * Returns the desired state of a login. A login starts its sessions as the declared role, and has all
+ * settings of that role.
+ */
 function loginSpec(role: string, spec: RoleSpec, owner: ObservedRole | undefined): RoleSpec {
   const { since, validUntil, password, settings, databaseSettings = {} } = spec;
   const databases: Record<string, RoleSettings> = {};

@@ -1,4 +1,4 @@
-/** The steps for roles. Pure. */
+/** Plans the statements that make the server's roles match their declarations. The functions are pure. */
 
 import { isSameSetting } from "../../cluster/parameters/setting-list.ts";
 import type {
@@ -29,10 +29,16 @@ interface RolePlan {
   readonly impossible: readonly DeclaredProblem[];
 }
 
-/** From PostgreSQL 16 on, a membership can have several grantors. This is guacamole's. */
+/**
+ * The first major version of PostgreSQL in which a membership can have several grantors, so that `REVOKE`
+ * must name the grantor.
+ */
 const GRANTORS_FROM = 16;
 
-/** The steps for roles. */
+/**
+ * Compares the declared roles with the catalogs, and returns the steps grouped by kind. A declaration that is
+ * impossible gets no steps.
+ */
 export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): RolePlan {
   const roles = Object.entries(declared.roles ?? {});
   const powerful = powerfulRoles(observed, declared.roles);
@@ -89,7 +95,7 @@ function firstOf<T>(all: readonly T[], find: (each: T) => string | null): string
   return null;
 }
 
-/** Differences of a login are reported under its role. */
+/** Checks whether the server role is the declared role itself, and not one of its two logins. */
 function isSaid({ item, name }: RoleSubject): boolean {
   return item === name;
 }
@@ -124,7 +130,10 @@ function whyImpossible({ name, spec, powerful, isKnown, hasDatabase }: Declared)
     : `${guarded} has the rights of a superuser: only a token of scope 'admin' may add members to it.`;
 }
 
-/** Which function makes the steps of a field: `attributeSteps`, `membershipSteps`, `settingSteps`, or those of `plan-logins.ts`. */
+/**
+ * Which function plans the steps for each field: `attributeSteps`, `membershipSteps`, `settingSteps`, or the
+ * functions of `plan-logins.ts`.
+ */
 const STEPS_OF: Readonly<Record<RoleField, "attribute" | "membership" | "setting" | "login">> = {
   login: "attribute",
   superuser: "attribute",

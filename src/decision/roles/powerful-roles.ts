@@ -1,3 +1,7 @@
+/**
+ * Finds the privileged ("powerful") roles: those that have the rights of a superuser, or can get them through
+ * a membership.
+ */
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
@@ -10,7 +14,10 @@ import {
 import { loginName } from "../../cluster/roles/login-pair.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 
-/** Those that can do what a superuser can, or are to, by themselves or by what they are members of. */
+/**
+ * Returns the roles that have the rights of a superuser, or will get them by their declarations, whether
+ * directly or through memberships.
+ */
 export function powerfulRoles(
   { roles }: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
@@ -45,10 +52,16 @@ export function powerfulRoles(
   return found;
 }
 
-/** More are not told: each member remembers them. */
+/**
+ * The maximum number of role and group names that are recorded in the cluster state, which every member keeps
+ * in memory.
+ */
 const TOLD_MAX = 10_000;
 
-/** The same with all that each is a member of, but for those whom no rule of anybody's lets in. Null: too many to be told. */
+/**
+ * Returns the privileged roles, each with all roles that it is a member of. guacamole's own roles are left
+ * out, because no user's `pg_hba.conf` rule admits them. Returns null if there are too many names to record.
+ */
 export function powerfulWithGroups(
   observed: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
@@ -61,7 +74,7 @@ export function powerfulWithGroups(
   return count > TOLD_MAX ? null : Object.fromEntries(told);
 }
 
-/** The roles that this one is a member of, directly or not. */
+/** Returns the roles that the named role is a member of, directly or indirectly. */
 export function groupsOf(name: string, { roles }: ObservedCatalog): readonly string[] {
   const found = new Set<string>();
   const queue = [name];

@@ -1,4 +1,4 @@
-/** Decides whether a site that follows could get a primary without a loss. */
+/** Decides whether a standby cluster could be promoted without losing commits. */
 import type { Position } from "../../base/lsn.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -8,7 +8,11 @@ import { isOffHistory } from "../../cluster/site/sightings.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { runningDataMembers } from "../cluster-view.ts";
 
-/** The end of the furthest member's WAL, and the source as that member finds it now. `hosts` is empty if it could not ask. */
+/**
+ * The end of the WAL on the member that has the most, and the source as that member finds it now.
+ * `isShutdown` is true if the last WAL record is a shutdown checkpoint. `hosts` is empty if the member could
+ * not probe the source.
+ */
 interface Findings {
   readonly position: Position;
   readonly isShutdown: boolean;
@@ -16,7 +20,7 @@ interface Findings {
   readonly primary: Position | null;
 }
 
-/** The members that may become primary, and can be asked for the end of their WAL. */
+/** Returns the members that may become primary, and can be asked for the end of their WAL. */
 export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] {
   return runningDataMembers(snapshot.state).filter(
     (member) =>
@@ -26,6 +30,11 @@ export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] 
   );
 }
 
+/**
+ * Compares this site's WAL with everything that members have seen of the source. A promotion is lossless only
+ * if the source is not a linked site, is seen to have stopped cleanly, and was never seen with WAL that this
+ * site lacks.
+ */
 export function assessPromotion(
   snapshot: ClusterSnapshot,
   following: Following,
@@ -57,7 +66,10 @@ export function assessPromotion(
   return { doubts, lackBytes, newest, lastSeenMs, isLossless };
 }
 
-/** Why the source may have commits that positions on this site's timeline do not show. A sentence each. */
+/**
+ * Lists the reasons, a sentence each, why the source may have commits that the positions on this site's
+ * timeline do not reveal.
+ */
 function doubtsOf(
   { halt, history }: Following,
   places: readonly HostPosition[],

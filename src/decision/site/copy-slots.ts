@@ -1,4 +1,7 @@
-/** Which member of a following site copies the other site's logical slots, and which of them a handover can carry. */
+/**
+ * Decides which member of a standby cluster synchronizes the primary site's logical slots, and which of these
+ * slots survive a site switchover.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
@@ -17,26 +20,32 @@ import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 
 /**
- * Whether this member streams through the source's slot for the site, and so copies logical slots. It goes on while it has a copy of one
- * that was dropped: PostgreSQL then drops that too.
+ * Checks whether this member streams through the source's `SITE_SLOT`, and so synchronizes logical slots. It
+ * continues while it has a copy of a slot that the source has dropped, because PostgreSQL then drops the copy
+ * too.
  *
- * @param source as it was last seen. Null: it was not.
+ * @param source the source's primary as last seen, or null if it was not seen.
  */
 export function mayCopySlots(view: MemberView, source: SourcePrimary | null): boolean {
   const { postgres } = view;
   if (!isCopier(view) || view.avoidsSlot === true || source?.logical?.hasSiteSlot !== true) return false;
   const held = postgres.kind === "standby" ? postgres.logicalSlots : "own";
-  // An own slot of the same name ends PostgreSQL's worker for ten seconds.
+  // A local slot with the same name as a source's slot stops PostgreSQL's slot sync worker for ten seconds.
   return held === "copies" || (held === undefined && source.logical.slots.length > 0);
 }
 
-/** Less WAL than this has few dead rows, and an idle source has no recent commit either. */
+/**
+ * The replay lag below which the standby leader is no burden to the source. Less WAL than this leaves few
+ * dead rows, and an idle source has no recent commit either.
+ */
 const BEHIND_BYTES_MIN = 16 * 2 ** 20;
 
 /**
- * Whether the source has had to keep rows or WAL for this head for too long: for a query, or because its stream or replay lags.
+ * Checks whether the source has had to retain rows or WAL for this standby leader for too long, because of a
+ * query or because its streaming or replay lags.
  *
- * @param behindMs since the head had replayed all. The last commit of a source that was idle is old, too.
+ * @param behindMs the time since the standby leader last had replayed everything. The age of the last commit
+ * is not enough, because it is also high if the source was idle.
  */
 export function burdensSource(
   { state, selfId, observations, postgres }: MemberView,
@@ -49,10 +58,14 @@ export function burdensSource(
   return overdue === "query" ? !wantsFeedback(state, selfId) : isBehind;
 }
 
-/** The head of a site that copies slots, with a PostgreSQL that can. Copies are of use only on a member that may become primary. */
+/**
+ * Checks whether this member is the standby leader of a site that synchronizes logical slots, and runs a
+ * PostgreSQL that can do so. It must also be allowed to become primary, because the copies are useless
+ * otherwise.
+ */
 export function isCopier({ state, selfId, canCopySlots }: MemberView): boolean {
   const { following } = state;
-  // The restart that drops the copies before a promotion must bring no new ones.
+  // The restart that drops the copies before a promotion must not create new ones.
   const isWanted = following?.ending == null || takenSlots(state).length > 0;
   if (following?.headId !== selfId || !isWanted || !carriesSlots(state) || canCopySlots !== true)
     return false;
@@ -61,8 +74,9 @@ export function isCopier({ state, selfId, canCopySlots }: MemberView): boolean {
 }
 
 /**
- * Whether a member of a linked site that is being promoted has slots that must not get into its reign. After a forced promotion a
- * consumer may be ahead of this site. Other slots are from before the other site wrote, and would send old changes again.
+ * Checks whether a member of a linked site that is being promoted has logical slots that must be dropped
+ * before the new epoch. After a forced promotion, a consumer may be ahead of this site. Slots that are not
+ * copies date from before the other site was the primary site, and would send old changes again.
  */
 export function hasSlotsToLose(state: ClusterState, id: MemberId, postgres: PostgresStatus): boolean {
   const held = postgres.kind === "standby" ? postgres.logicalSlots : undefined;
@@ -70,17 +84,23 @@ export function hasSlotsToLose(state: ClusterState, id: MemberId, postgres: Post
   return held === "own" || state.following?.headId !== id || takenSlots(state).length === 0;
 }
 
-/** What becomes of the writing site's slots in a handover. */
+/** What becomes of the primary site's logical slots in a site switchover. */
 export interface Carriage {
+  /** The slots that remain usable on the other site. */
   readonly carried: readonly string[];
-  /** They could be carried, and have no copy that is complete and has caught up. Each with a clause. */
+  /**
+   * The slots that could be transferred, but have no complete copy that has caught up yet. Each has its
+   * reason as a clause.
+   */
   readonly awaited: readonly { readonly name: string; readonly why: string }[];
 }
 
 /**
- * @param slots those on the primary that standbys copy.
- * @param goals how far they were when the handover was asked for. Without one, any complete copy will do.
- * @param copies undefined: the other site copies none, so they end.
+ * Decides which logical slots a site switchover can transfer now.
+ * @param slots the slots on the primary that standbys synchronize.
+ * @param goals the slots' positions when the switchover was requested. For a slot without a goal, any
+ * complete copy will do.
+ * @param copies undefined if the other site synchronizes no slots, so that all of them are lost.
  */
 export function judgeCarriage(
   slots: readonly Pick<LogicalSlot, "name" | "isActive">[],
@@ -109,7 +129,10 @@ const NOT_READ =
 const BEHIND =
   "the synchronized slot is behind what the consumer has confirmed; PostgreSQL's log on that site's standby leader shows the cause";
 
-/** The end of the sentence with which a handover ends. @param source as seen since. Null: it was not. */
+/**
+ * Returns the end of a site switchover's final message, which says what became of the offered slots.
+ * @param source the new primary as seen since the switchover, or null if it was not seen.
+ */
 export function wordCarried(offered: readonly string[], source: SourcePrimary | null): string {
   if (offered.length === 0) return "";
   if (source === null)

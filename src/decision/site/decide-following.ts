@@ -1,4 +1,12 @@
-/** What the leader of a cluster does that follows a primary elsewhere. */
+/**
+ * Decides what the Raft leader of a standby cluster does next (`roadmap/0025-second-site.md`).
+ *
+ * The members probe the source, and the leader records what they find: where the source's primary is, and on
+ * which timeline. It halts replication if the source turns out to have lost WAL that this site has received.
+ * It also chooses the standby leader. No commit waits for the standby leader, so replacing it needs no fence.
+ *
+ * A promotion in progress takes precedence over everything else.
+ */
 
 import { formatLsn } from "../../base/lsn.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
@@ -46,16 +54,24 @@ export function decideFollowing(view: ClusterView, following: Following): Cluste
   );
 }
 
-/** Only looks that began in this epoch count: an older one may have seen a primary that has been replaced since. */
+/**
+ * Returns the member's last probe of the source, if the member is responsive and the probe started in this
+ * epoch. An older probe may have seen a primary that has been replaced since.
+ */
 function lookOf(view: ClusterView, { epoch }: Following, { id }: Pick<Member, "id">): SourceStatus | null {
   const look = view.observations.get(id)?.status.source;
   return isHeard(view, id) && look?.epoch === epoch ? look : null;
 }
 
+/**
+ * Records a new address or timeline of the source's primary, or halts replication if the source was reset to
+ * an earlier state. Null if neither is needed.
+ */
 function decideSource(view: ClusterView, following: Following): ClusterDecision | null {
   const { epoch, address, history, halt } = following;
   const { link, systemIdentifier } = view.state;
-  // Until the other site has said where its timelines begin, they cannot be told from this site's.
+  // Until the other site has reported where its timelines branch off, they cannot be distinguished from this
+  // site's timelines.
   const isUntold = address === null && link != null && link.theirs.tookFrom === null && link.own.tookAt > 0;
   if (halt !== undefined || isUntold) return null;
   const looks = dataMembers(view.state).flatMap((member) => lookOf(view, following, member) ?? []);
@@ -90,20 +106,24 @@ function decideSource(view: ClusterView, following: Following): ClusterDecision 
 }
 
 /**
- * An old primary that does not know of its end accepts writes, too: on a timeline that the source has left. A lower number alone proves
- * nothing, since a successor counts on from the timelines that it has received.
+ * Checks whether the server is a former primary of the source. A primary that does not know of its
+ * replacement still accepts writes, on a timeline that the source has left. A lower timeline number alone
+ * proves nothing, because a successor continues the numbering only from the timelines that it has received.
  */
 function isFormer(
   { state: { link } }: ClusterView,
   { address, history }: Following,
   primary: SourcePrimary,
 ): boolean {
-  // The history is this site's own.
+  // While no source is recorded, `history` is this site's own history, so the other site's report decides.
   if (address === null && link != null) return primary.timeline <= (link.theirs.tookFrom ?? 0);
   return primary.timeline < history.timeline && sharedTimeline(primary, history) === primary.timeline;
 }
 
-/** The head stays while it can stream, or nobody else could. Then the member with the most WAL takes over, so that it can feed the others. */
+/**
+ * Chooses the standby leader. The present one stays while it can stream, or while no other member could.
+ * Otherwise the member with the most WAL replaces it, so that the others can stream from that member.
+ */
 function decideHead(view: ClusterView, following: Following): ClusterDecision | null {
   const { state } = view;
   const able = runningDataMembers(state).filter(
@@ -132,20 +152,24 @@ function decideHead(view: ClusterView, following: Following): ClusterDecision | 
     : propose({ kind: "move-head", epoch: following.epoch, memberId: next.id }, "head-moved");
 }
 
-/** Its server is being copied, rewound or started. */
+/** Checks whether the member's server is being cloned, rewound or started. */
 function isAtWork(view: ClusterView, { id }: Member): boolean {
   const status = view.observations.get(id)?.status;
   if (status === undefined || status.startProblem !== undefined) return false;
   return status.work !== null || ["stopped", "starting"].includes(status.postgres.kind);
 }
 
-/** As the head it would stop too, and fetch or copy from afar what the present one is just bringing. */
+/**
+ * Checks whether the member lacks WAL that the source has removed, or waits for its upstream. As standby
+ * leader it would have to stop too, and fetch or clone from the remote site what the present standby leader
+ * is already fetching.
+ */
 function needsRepair(view: ClusterView, { id }: Member, { receivedLsn }: StandbyStatus): boolean {
   const lacksWal = receivedLsn < (seenSource(view)?.walFromLsn ?? 0);
   return lacksWal || view.observations.get(id)?.status.reason === "waiting-for-primary";
 }
 
-/** Whether this member receives the source's present timeline. */
+/** Checks whether the member is streaming the source's current timeline. */
 export function isFed(
   view: Pick<ClusterView, "state" | "observations">,
   following: Following,
@@ -174,10 +198,13 @@ function decideOperations(view: ClusterView): ClusterDecision | null {
   return null;
 }
 
-/** For so long a handover waits to see its logical slots on the other site. */
+/** How long a site switchover waits to see its logical slots on the other site. */
 const LOOK_MS_MAX = 60_000;
 
-/** Null: it goes on, or is not finished here. */
+/**
+ * Returns the final message of an operation that has succeeded. Null if the operation is still in progress,
+ * or is of a kind that other code finishes.
+ */
 function resultOf(view: ClusterView, { kind, memberId }: Operation): string | null {
   const { state } = view;
   const { link, following } = state;
@@ -194,6 +221,7 @@ function resultOf(view: ClusterView, { kind, memberId }: Operation): string | nu
   return `${link.other?.name} accepts writes, and has every acknowledged commit${wordCarried(handedSlots, isUnseen ? null : source)}`;
 }
 
+/** Returns the hold that explains the state of replication when there is nothing to propose. */
 function whyWaiting(view: ClusterView, following: Following): ClusterDecision {
   if (following.halt !== undefined) return hold("source-set-back", following.halt);
   if (wayBackHere(view.state) !== null) return hold("site-way-back");

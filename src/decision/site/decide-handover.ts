@@ -1,4 +1,11 @@
-/** The leader's part in a handover between sites: on the site that stops, and on the one that may take over. */
+/**
+ * Decides the Raft leader's steps in a site switchover, on both sites (`roadmap/0025-second-site.md`).
+ *
+ * The primary site stops its primary cleanly, and offers the position of its last WAL record. The standby
+ * cluster accepts the offer once enough of its members have that record, or else refuses it. Unless an
+ * operator intervenes, the primary site accepts writes again only after a refusal. So no acknowledged commit
+ * is lost, and the two sites never accept writes at the same time.
+ */
 
 import { formatLsn } from "../../base/lsn.ts";
 import { isRunning } from "../../cluster/history/operations.ts";
@@ -15,12 +22,18 @@ import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../
 import { cleanEnd } from "../failover/choose-successor.ts";
 import { keepsSlot } from "../failover/price-of.ts";
 
-/** The fence comes after the shutdown's checkpoint (`isShuttingDown`). Without a pledge after this time, the epoch ends like any other. */
+/**
+ * How long the leader waits for the stopped primary's pledge. The fence comes after the shutdown checkpoint
+ * (`isShuttingDown`). Without a pledge by then, the epoch ends as in any other failover.
+ */
 const PLEDGE_MS_MAX = 4_000;
-/** How long the members get to receive the last record. The other site accepts no writes meanwhile. */
+/**
+ * How long the members of the standby cluster get to receive the last WAL record. The other site accepts no
+ * writes meanwhile.
+ */
 const OFFER_MS_MAX = 3_000;
 
-/** The mark of the primary's timeline, if the link lacks it. */
+/** Returns the fingerprint of the primary's timeline if the link does not have it yet, or else null. */
 export function unrecordedMark(
   { link }: ClusterState,
   { lineage }: Reign,
@@ -31,7 +44,10 @@ export function unrecordedMark(
   return isWanted ? (timelineMark ?? null) : null;
 }
 
-/** This site has offered the primary's role to the other one, or is stopping for that. */
+/**
+ * Checks whether this site has offered the primary role to the other site, or is stopping its primary in
+ * order to.
+ */
 export function isCeding(state: ClusterState): boolean {
   const { link, switchover } = state;
   return (
@@ -39,7 +55,10 @@ export function isCeding(state: ClusterState): boolean {
   );
 }
 
-/** For a fenced epoch of a site that `isCeding`. Null: its successor is appointed as usual. */
+/**
+ * Decides the next step for a fenced epoch of a site that `isCeding`. Null means that a successor is chosen
+ * within this site, as usual.
+ */
 export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision | null {
   const { state, nowMs, fenceSinceMs } = view;
   const { link } = state;
@@ -52,8 +71,9 @@ export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision |
 }
 
 /**
- * Takes the other site's offer once as many members have its last record as have any commit here. With fewer, the first failover here could
- * lose it. Null: there is no offer to decide.
+ * Accepts the other site's offer once its last WAL record is on as many members as a commit of this site
+ * would need. With fewer copies, the first failover on this site could lose the record. Refuses the offer
+ * after `OFFER_MS_MAX`. Null if there is no offer to decide.
  */
 export function decideOffer(view: ClusterView, following: Following): ClusterDecision | null {
   const { link, spec } = view.state;
@@ -63,7 +83,8 @@ export function decideOffer(view: ClusterView, following: Following): ClusterDec
   const holders = members.filter((member) => hasEnd(view, following, offer, member));
   const needed = Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1);
   const untilMs = (view.offerSinceMs ?? view.nowMs) + OFFER_MS_MAX;
-  // A fit member is waited for as long as the offer may be.
+  // Until the offer's deadline, only a member without any known problem will do. After it, any member that is
+  // not useless will.
   const whyNot = view.nowMs < untilMs ? whyUnfit : whyUseless;
   const { slots = [] } = offer;
   const heirs = holders.filter(
@@ -87,6 +108,7 @@ export function decideOffer(view: ClusterView, following: Following): ClusterDec
   return propose({ kind: "refuse-offer", term: offer.term, why }, "offer-refused");
 }
 
+/** Checks whether the member has received the last WAL record of the offer. */
 function hasEnd(
   view: ClusterView,
   { epoch, address, history }: Following,

@@ -1,6 +1,7 @@
 /**
- * The limits that standbys share rise on the following site first, as they do on the standbys of one cluster. A member that finds a higher
- * limit in the WAL restarts by itself, so none of this is needed for safety: it keeps all of them from doing so at once.
+ * Raises the standby limits (`STANDBY_LIMITS`) on the standby cluster before the primary site, just as one
+ * cluster raises them on its standbys first. A member that finds a higher limit in the WAL restarts
+ * automatically, so none of this is needed for safety. It only keeps all members from restarting at once.
  */
 import { operationById } from "../../cluster/history/operations.ts";
 import type { PlannedRestart } from "../../cluster/members/restart.ts";
@@ -11,17 +12,23 @@ import { type ClusterDecision, hold, progress } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 
-/** What the following site's leader does next. `occasion` names the limits and the writing site's restart. */
+/**
+ * The next step of the standby cluster's Raft leader. `occasion` identifies the limits and the primary site's
+ * restart for which the step is taken.
+ */
 export type LimitsStep =
   | { readonly kind: "set"; readonly limits: Readonly<Record<string, number>>; readonly occasion: string }
   | { readonly kind: "restart"; readonly occasion: string }
   | { readonly kind: "wait"; readonly why: string };
 
 /**
- * Only a limit above what runs here is set, so a lower value, which may come to either site first, is never put back. And it is set only
- * when the writing site restarts with it: one that is taken back before would stay here, and return to that site after a handover.
+ * Decides how the standby cluster raises its limits to the primary site's.
  *
- * @returns null if this site runs with all that the writing one is set to.
+ * Only a limit above the running value is set, so a lowered value, which may reach either site first, is
+ * never undone. A limit is set only once the primary site restarts with it. Otherwise a value that is
+ * reverted before the restart would stay on this site, and return to the other site after a site switchover.
+ *
+ * @returns null if this site already runs with all limits that the primary site has configured.
  */
 export function decideRaise(
   state: ClusterState,
@@ -48,8 +55,10 @@ export function decideRaise(
 }
 
 /**
- * Before the writing site's primary starts with higher limits. It waits while the other site is heard and at work, which that site judges by
- * progress. Otherwise the restart's log says what happens there instead.
+ * Delays the restart of the primary site's primary with higher limits until the standby cluster has raised
+ * its own. The restart waits while the other site responds and is restarting, which that site itself limits
+ * by its progress. Otherwise the restart continues, and its log says what will happen on the other site
+ * instead.
  *
  * @returns null if the primary may restart.
  */
@@ -73,7 +82,8 @@ export function awaitFollowingSite(
   const isTold = (lead: string) => log.some(({ message }) => message?.startsWith(lead));
   const [waits, goesOn] = [`waiting for the site ${site}`, `not waiting for the site ${site}`];
   if (isTold(goesOn) || rising.length === 0) return null;
-  // Its last member tells no limits while it restarts.
+  // The other site's last member reports no limits while it restarts, so the wait lasts until that site's
+  // restart has finished.
   if (low.length === 0 && !(isTold(waits) && theirs?.restartId !== undefined)) return null;
   const isPatient = theirs?.restartId !== undefined || waitedMs(view, operationId) < timeoutMs;
   const why =

@@ -1,4 +1,11 @@
-/** A site that follows, while the linked site has data of another major. */
+/**
+ * Decides how a standby cluster is cloned again after the linked site's data has changed to another major
+ * version. Stored fields and commands call this re-clone a `renewal`.
+ *
+ * The standby leader clones first, while the other members keep the old data. The cluster switches to the new
+ * data only when that clone is complete, so the site always has data with which it could be promoted. The old
+ * data is discarded without an operator only if all of its WAL went into the upgrade.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { directoryInCommand } from "../../cluster/backup/archive-setting.ts";
@@ -31,7 +38,10 @@ import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { asFollower } from "./follow-source.ts";
 
-/** The leader's part, once the way back has ended. Null: both sites have the same data, or this one keeps its own. */
+/**
+ * Decides the Raft leader's next step of the re-clone, once the rollback window has closed. Null if both
+ * sites have the same data, or this site keeps its own data for now.
+ */
 export function decideRenewal(view: ClusterView, following: Following): ClusterDecision | null {
   const { state } = view;
   const { epoch, renewal, halt } = following;
@@ -55,12 +65,14 @@ export function decideRenewal(view: ClusterView, following: Following): ClusterD
   if (isNews && (isBegun || isEndShown(view, following)))
     return propose({ kind: "begin-renewal", epoch, renewal: renewalOf(other, newest) }, "major-copying");
   if (!isBegun) return null;
-  // As the head any other member would stop and copy too.
+  // The standby leader is not replaced for being stopped, because any other member in that role would stop
+  // and clone too.
   const able = runningDataMembers(state).filter(
     ({ id, name }) => isHeard(view, id) && delayOf(state.spec, name) === null,
   );
   const head = able.find(({ id }) => id === following.headId);
-  // The last member with the old data may have no room beside it, and one that has given its data up loses nothing.
+  // The last member with the old data may have no free space for a clone beside it, whereas a member that has
+  // already discarded its data loses nothing.
   const bare = able.find(({ id }) => isBare(view, id));
   const isLast = head !== undefined && heardStandby(view, head.id) !== null && hasLastData(view, head.id);
   const next = head === undefined || isLast ? (bare ?? head ?? able[0]) : head;
@@ -69,7 +81,7 @@ export function decideRenewal(view: ClusterView, following: Following): ClusterD
     : propose({ kind: "move-head", epoch, memberId: next.id }, "head-moved");
 }
 
-/** What the head is to copy. */
+/** Describes the primary that the standby leader is to clone. */
 export function renewalOf({ systemIdentifier, major }: SiteData, primary: SourcePrimary): Renewal {
   return { systemIdentifier, major, address: primary.address, history: withMarks(primary, []) };
 }
@@ -78,7 +90,11 @@ function isCopied({ address, history }: Renewal, primary: SourcePrimary): boolea
   return primary.address === address && isSameHistory(primary, history);
 }
 
-/** Only a head that runs, and has replayed the WAL that it had at its start, shows that the site has no more than the other. */
+/**
+ * Checks whether the end of this site's WAL is known, or no member has usable data. Only a running standby
+ * leader that has replayed the WAL that it had at its start can show that this site has no more WAL than the
+ * other.
+ */
 function isEndShown(view: ClusterView, { headId }: Following): boolean {
   const head = heardStandby(view, headId);
   return head === null
@@ -91,7 +107,10 @@ function isBare(view: ClusterView, id: MemberId): boolean {
   return status?.postgres.kind === "absent" || status?.awaitsClone === true;
 }
 
-/** There are others that could be promoted, and none of them is seen to run with the site's data. */
+/**
+ * Checks whether this member has the last usable copy of the site's data: there are other members that could
+ * be promoted, but none of them is seen running with that data.
+ */
 function hasLastData(
   { state, observations }: Pick<MemberView, "state" | "observations">,
   id: MemberId,
@@ -108,6 +127,7 @@ function hasLastData(
   return others.length > 0 && !runs;
 }
 
+/** Proposes to switch the cluster to the new data once a member has a complete clone of it. */
 function decideWholeCopy(view: ClusterView, { epoch }: Following, renewal: Renewal): ClusterDecision | null {
   const holder = runningDataMembers(view.state).find(({ id }) => {
     const status = statusIfHeard(view, id);
@@ -121,7 +141,10 @@ function decideWholeCopy(view: ClusterView, { epoch }: Following, renewal: Renew
   return propose({ kind: "renew-site", epoch, memberId: holder.id }, "major-copying");
 }
 
-/** Data goes without a person only if the upgrade has taken all of it along. Null: it has. */
+/**
+ * Returns why this site must keep its data until an operator decides. Null if the upgrade included all of
+ * this site's data, which may then be discarded.
+ */
 function whyKept(view: ClusterView, { address, history }: Following, other: SiteData): string | null {
   const { state } = view;
   const { upgradedFrom: from, major } = other;
@@ -139,9 +162,10 @@ function whyKept(view: ClusterView, { address, history }: Following, other: Site
 }
 
 /**
- * The head's part. Null: it is no head, or goes on with its present data for now.
+ * Plans the standby leader's clone of the other major version. Null if this member is not the standby leader,
+ * or continues with its present data for now.
  *
- * @param clone as in `decide-member.ts`.
+ * @param clone plans a clone, as in `decide-member.ts`.
  */
 export function decideRenewingHead(
   view: MemberView,
@@ -155,7 +179,7 @@ export function decideRenewingHead(
   const why = postgres.kind === "absent" ? null : `the other site has PostgreSQL ${renewal.major}`;
   const plan = clone(asFollower({ ...view, state: renewed(state, following, renewal) }), why);
   const isAtWork = view.observations.get(selfId)?.status.work?.kind === "clone";
-  // Between two attempts it serves reads.
+  // Between two attempts to clone, the member serves reads from its old data.
   if (plan.actions.length === 0) return postgres.kind === "stopped" && !isAtWork ? null : plan;
   const newArchive = directoryInCommand(
     archiveOfMajor(state, renewal.major).cluster?.["restore_command"] ?? "",
@@ -165,7 +189,8 @@ export function decideRenewingHead(
     newParameters: parametersOf(state.spec.postgres?.parameters, selfId, "standby") ?? {},
     ...(newArchive === null ? {} : { newArchive }),
   };
-  // Otherwise each head in turn would make room, and the loss of the other site would leave no data at all.
+  // The member with the last usable data must not remove it to free space. Otherwise each standby leader in
+  // turn would remove its data, and the loss of the other site would leave no data at all.
   const mayGoFirst = !hasLastData(view, selfId) || memberById(state, selfId)?.data !== "ready";
   const actions = plan.actions.map((each) => {
     if (each.kind !== "clone") return each;
@@ -175,7 +200,10 @@ export function decideRenewingHead(
   return { ...plan, actions };
 }
 
-/** The copy starts once the leader has made it the cluster's data. Null: this member has none that waits for that. */
+/**
+ * Keeps a complete clone of the other major version stopped until the Raft leader has made it the cluster's
+ * data. Null if this member has no such clone.
+ */
 export function decideCopied({ state: { following }, postgres }: MemberView): Plan | null {
   const isCopy =
     postgres.kind === "stopped" && postgres.systemIdentifier === following?.renewal?.systemIdentifier;

@@ -1,3 +1,9 @@
+/**
+ * Chooses the first primary of a standby cluster that is being promoted (`roadmap/0025-second-site.md`).
+ *
+ * A promotion works like a failover: the members pledge to receive no more WAL from the source, and one of
+ * them is chosen as successor. The successor must have WAL up to the position that the promotion requires.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
@@ -12,28 +18,43 @@ import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../
 import { byMerit, LEASED_COHORT, pledgedCandidates } from "../failover/choose-successor.ts";
 import { hasSlotsToLose } from "./copy-slots.ts";
 
-/** How long a standby that is heard is waited for where it may have more WAL than the others, or be fitter. */
+/**
+ * How long the leader waits for the pledge of a responsive standby that may have more WAL than the others, or
+ * be a better primary.
+ */
 const PLEDGE_MS_MAX = 4_000;
-/** The same where it is only wanted in the first cohort. */
+/**
+ * How long the leader waits for the pledge of a responsive standby that is needed only as one of the first
+ * synchronous standbys.
+ */
 const COHORT_PLEDGE_MS_MAX = 150;
 
-/** How long the head is waited for where it has logical slots, or restarts to drop them. */
+/**
+ * How long the leader waits for the standby leader if that has logical slots to transfer, or restarts to drop
+ * them.
+ */
 const HEAD_MS_MAX = 30_000;
 
-/** It has pledged while it started, and has slots to drop yet. */
+/**
+ * Checks whether the member still has logical slots to drop, which takes a restart. This happens if it
+ * pledged while its server was starting.
+ */
 function isToRestart(view: ClusterView, id: MemberId): boolean {
   const standby = heardStandby(view, id);
   return standby !== null && hasSlotsToLose(view.state, id, standby);
 }
 
-/** Its member is heard, and its server runs or is about to. */
+/** Checks whether the member is responsive, and its server is running or about to run. */
 function isAtWork(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
   const isMaking = status?.work != null && status.work.kind !== "start";
   return isHeard(view, id) && status?.startProblem === undefined && !isMaking;
 }
 
-/** Appoints the first primary of a cluster that has followed: of the members that have pledged, the one with the most WAL. */
+/**
+ * Chooses the first primary of a standby cluster: among the members that have pledged, the one with the most
+ * WAL.
+ */
 export function decideSitePromotion(
   view: ClusterView,
   following: Following,
@@ -61,9 +82,10 @@ export function decideSitePromotion(
   const able = pledged.filter(
     ({ position, isEligible }) => compareWal(position, ending.position) >= 0 && isEligible,
   );
-  // After a loss each further byte may be a commit, so fitness only breaks ties.
+  // If a loss was accepted, each further byte of WAL may be a commit, so a member's fitness only breaks ties.
   const best = (ending.loss === null ? able.find(({ isUnfit }) => !isUnfit) : undefined) ?? able[0];
-  // Only the head has the logical slots. If it is lost just now, writes go on without them, and the handover says so.
+  // Only the standby leader has the logical slots. If it fails at this moment, writes resume without the
+  // slots, and the site switchover reports their loss.
   const hasSlots = takenSlots(state).length > 0;
   const head = hasSlots ? able.find(({ memberId }) => memberId === following.headId) : undefined;
   const chosen = head ?? best;
@@ -76,7 +98,7 @@ export function decideSitePromotion(
 
   const headUntilMs = (view.fenceSinceMs ?? nowMs) + HEAD_MS_MAX;
   const isHeadMissing = missing.some(({ id }) => id === following.headId);
-  // A head that restarts to drop its copies may have more WAL than all others.
+  // A standby leader that restarts to drop its slot copies may have more WAL than all other members.
   const mayRestart = ending.loss !== null && carriesSlots(state) && isAtWork(view, following.headId);
   const isHeadDue = hasSlots || mayRestart;
   if (isHeadMissing && isHeadDue && nowMs < headUntilMs)

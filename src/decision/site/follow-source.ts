@@ -1,4 +1,8 @@
-/** What differs for a member of a cluster that follows a primary elsewhere. All else it does like every standby. */
+/**
+ * Holds the decisions in which a member of a standby cluster differs from an ordinary standby. Its upstream
+ * is the source if it is the standby leader, and otherwise the standby leader. In everything else it behaves
+ * like any standby.
+ */
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
@@ -29,13 +33,18 @@ interface Seen {
   readonly observations: ReadonlyMap<MemberId, Observation>;
 }
 
-/** The view with the source as the primary. */
+/**
+ * Returns the member's view with the source in the place of the primary. The view is unchanged unless this is
+ * a standby cluster.
+ */
 export function asFollower(view: MemberView): MemberView {
   const { state, postgres } = view;
   if (state.following == null) return view;
-  // An upstream that is behind this member refuses it too, and only has to catch up.
+  // A refusal to send WAL normally means that the upstream has removed that WAL. But an upstream that is
+  // behind this member refuses too, and only has to catch up.
   const ownLsn = postgres.kind === "standby" ? postgres.receivedLsn : 0;
-  // So does a source whose slot is still occupied by an old connection.
+  // A source also refuses while its slot is still occupied by an old connection, so a refusal proves nothing
+  // if the member uses that slot.
   const isRefusedWal =
     view.isRefusedWal === true &&
     (feederOf(view)?.lsn ?? 0) > ownLsn &&
@@ -49,7 +58,10 @@ export function asFollower(view: MemberView): MemberView {
   };
 }
 
-/** Says what is known, and the ways out, where the head reaches such a source and still gets nothing that it can replay. */
+/**
+ * Adds the known cause and the remedies to the plan's detail, if the standby leader reaches an external
+ * source but still receives no WAL that it can replay.
+ */
 export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   const { postgres } = view;
   const problem = comparisonOf(view)?.problem;
@@ -60,7 +72,8 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;
   if (postgres.isReplayingOwnWal === true || postgres.isHeldUp === true || postgres.isPaused === true)
     return plan;
-  // Only some looks read how far its files reach, and what it says must not change between them.
+  // Only some iterations read how far the member's own WAL files reach, and the detail must not change from
+  // one iteration to the next. So this check uses `receivedLsn`.
   if (postgres.receivedLsn < (source.walFromLsn ?? 0))
     return restoreCommandOf(view.state.spec) === "" || view.isArchiveOfNoHelp === true
       ? keepWithoutWal()
@@ -74,7 +87,10 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   return { ...plan, detail };
 }
 
-/** A former primary has stopped by now. Its standbys, too, take no more WAL of an epoch that has ended. Null: there is nothing to do. */
+/**
+ * Makes a member of a standby cluster pledge for the epoch that has ended. A former primary has stopped by
+ * this point, and its standbys must accept no more WAL of that epoch either. Null if no pledge is due.
+ */
 export function decideFollower({ state: { following }, promises }: MemberView): Plan | null {
   if (
     following == null ||
@@ -85,25 +101,35 @@ export function decideFollower({ state: { following }, promises }: MemberView): 
   return act("pledging", { kind: "pledge", epoch: following.endedEpoch });
 }
 
-/** While the other site waits for an answer, the leader must soon learn who has its last record. */
+/**
+ * Raises the plan's pace while the other site's offer is open. That site is waiting for an answer, so the
+ * leader must learn quickly which members have its last WAL record.
+ */
 export function inHandover({ state: { link } }: MemberView, plan: Plan): Plan {
   return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;
 }
 
-/** Only the head copies the source: the way there may be slow, and paid for. */
+/**
+ * Checks whether this member may clone its upstream now. Only the standby leader clones the source, because
+ * the connection to the remote site may be slow and expensive.
+ */
 export function mayCopyFeeder(view: MemberView): boolean {
   const { following } = view.state;
   if (following == null) return true;
   return following.headId === view.selfId ? !isHeadToMove(view) : streamingHead(view) !== null;
 }
 
-/** The head is to be cloned anew, and another member streams: that one becomes the head first, and is copied instead of the source. */
+/**
+ * Checks whether another member should become the standby leader because the present one is to be cloned
+ * again. The present one then clones the new standby leader instead of the source.
+ */
 export function isHeadToMove(seen: Pick<Seen, "state" | "observations">): boolean {
   const { state, observations } = seen;
   const { following } = state;
   if (following == null || memberById(state, following.headId)?.data !== "replace") return false;
   const reign = followedReign(state, following);
-  // After a new copy from such a source, the others would give up their data without a comparison.
+  // With an external source, any running standby will do. If the standby leader cloned that source again, the
+  // other members would discard their data without a comparison.
   const isOfStranger = following.source !== null;
   const isHeir = state.members.some((member) => {
     const observation = observations.get(member.id);
@@ -116,14 +142,19 @@ export function isHeadToMove(seen: Pick<Seen, "state" | "observations">): boolea
   return isHeir && (isOfStranger || streamingHead(seen) !== null);
 }
 
-/** The source for the head, and the head for all others. */
+/**
+ * Returns the id of a member's upstream: the source for the standby leader, and the standby leader for all
+ * other members.
+ */
 export function feederId({ headId }: Following, selfId: MemberId): MemberId {
   return headId === selfId ? SOURCE_ID : headId;
 }
 
 /**
- * What a member receives counts as WAL of this epoch. A head that has not compared its own with the epoch may have another timeline of the
- * same number. A member that follows already goes on while it knows nothing of the head.
+ * Checks whether this member may stream from its upstream. Whatever it receives is recorded as WAL of this
+ * epoch. So it must not stream from a standby leader that has not compared its own WAL with the epoch,
+ * because that may have another timeline with the same number. A member that already follows this epoch
+ * continues while it has no status of the standby leader.
  */
 export function mayFollowFeeder(
   { state, selfId, observations, promises }: MemberView,
@@ -131,11 +162,15 @@ export function mayFollowFeeder(
 ): boolean {
   if (following.address === null) return false;
   const head = observations.get(following.headId)?.status.promises ?? promises;
-  // A WAL receiver calls itself streaming until it finds that the source has another major.
+  // A WAL receiver reports itself as streaming until it finds that the source has another major version, so
+  // the standby leader must not connect to such a source.
   return following.headId === selfId ? otherData(state) === null : head.walEpoch === following.epoch;
 }
 
-/** Why this member's timeline is not the source's of that number, whatever its record says. Null: nothing shows that. */
+/**
+ * Returns why this member's timeline is not the source's timeline with the same number, whatever the member
+ * has recorded. Null if the fingerprints show no difference.
+ */
 export function whyOtherTimeline(
   { state, timelineMark: mark }: MemberView,
   timeline: TimelineId,
@@ -146,7 +181,10 @@ export function whyOtherTimeline(
     : null;
 }
 
-/** The recorded primary, as a member has seen it in this epoch. Null: none has, at its last look. */
+/**
+ * Returns the source's recorded primary, as a member has seen it in this epoch, with the highest LSN. Null if
+ * no member saw it at its last probe.
+ */
 export function seenSource({
   state,
   observations,
@@ -162,7 +200,7 @@ export function seenSource({
   return seen.toSorted((one, other) => other.lsn - one.lsn)[0] ?? null;
 }
 
-/** The head, if it streams on the source's present timeline. */
+/** Returns the standby leader's status if it streams on the source's current timeline, or else null. */
 export function streamingHead({
   state,
   observations,
@@ -172,7 +210,7 @@ export function streamingHead({
   return following == null || head === undefined ? null : standbyOf(head, followedReign(state, following));
 }
 
-/** From where on this member's upstream has WAL. Null: that is not known. */
+/** Returns the oldest WAL position that this member's upstream still has. Null if that is not known. */
 export function feederWal(seen: Seen): Omit<WalReach, "untilLsn"> | null {
   const { following } = seen.state;
   const primaryFromLsn = feederOf(seen)?.walFromLsn ?? null;

@@ -1,4 +1,7 @@
-/** A site that follows may have commits that its source has acknowledged and lost. They go only into a whole fork, or at a person's word. */
+/**
+ * Protects the data of a standby cluster, which may have commits that its source acknowledged and then lost.
+ * A member's data is replaced only if all of its diverged WAL is saved first, or if an operator says so.
+ */
 import { formatLsn, type Position } from "../../base/lsn.ts";
 import type { ForkCare } from "../../cluster/machine-request.ts";
 import { memberById, memberName, type Reign } from "../../cluster/state.ts";
@@ -7,23 +10,30 @@ import { type Plan, wait } from "../plan.ts";
 import { CLONE_REASONS } from "../replication/clone-reasons.ts";
 import { awaitsComparison, isHeadOfStranger } from "./same-history.ts";
 
-/** For the request that keeps a fork. */
+/**
+ * Returns the field of a rewind or clone request that says how diverged WAL must be saved (`ForkCare`). It is
+ * set only in a standby cluster.
+ */
 export function forkCare(view: MemberView, reign: Reign): { readonly forkCare?: ForkCare } {
   if (view.state.following == null) return {};
   return { forkCare: mayGo(view, reign) ? "lasting" : "whole" };
 }
 
-/** A person has said so, the copy has never streamed, or a rewind has kept the fork already. Only `site set --anew` leaves no timeline in common. */
+/**
+ * Checks whether the member's data may be discarded: an operator has said so, the clone has never streamed,
+ * or a rewind has already saved the diverged WAL. Only `site set --anew` leaves an epoch without any timeline
+ * in common.
+ */
 function mayGo({ state, selfId, needsClone, promises }: MemberView, reign: Reign): boolean {
   const isAnew = reign.timelines.length === 0 && promises.walEpoch < reign.epoch;
   return isAnew || needsClone !== null || memberById(state, selfId)?.data !== "ready";
 }
 
 /**
- * What the member does instead of replacing its data. Null: the data may go.
+ * Returns what the member does instead of replacing its data. Null if the data may be replaced.
  *
- * @param need why it would be replaced.
- * @param fork from where on its WAL would be kept.
+ * @param need why the data would be replaced.
+ * @param fork the position from which its diverged WAL would be saved.
  */
 export function keepFollowedData(
   view: MemberView,
@@ -34,7 +44,8 @@ export function keepFollowedData(
   const { state, selfId, postgres } = view;
   if (state.following == null || mayGo(view, reign)) return null;
   if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.walGone)) return keepWithoutWal();
-  // Its copy would be compared with nothing, and all others would follow it.
+  // A new clone of the standby leader would not be compared with the old data, and all other members would
+  // follow that clone.
   if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.failedStarts))
     return wait(
       "followed-data-kept",
@@ -46,7 +57,8 @@ export function keepFollowedData(
       "followed-data-kept",
       `its WAL diverged from the source's at ${formatLsn(fork.lsn)}, and that WAL is no longer there to be saved, so some commits may be only in this data. Save what you need. Then 'guacamole site set --anew' discards the data of all members, or 'guacamole member reinit ${memberName(state, selfId)}' that of this member only`,
     );
-  // Only the head compares. It takes the source's epoch once it has.
+  // Only the standby leader compares its WAL with an external source's. Its `walEpoch` becomes the source's
+  // epoch once it has done so.
   const { headId, source, epoch } = state.following;
   if (
     source !== null &&
@@ -63,7 +75,10 @@ export function keepFollowedData(
     : null;
 }
 
-/** Of the head, if a source that is no linked site has removed the WAL that it needs. */
+/**
+ * Returns the plan of a standby leader whose external source has removed the WAL that it needs: keep the
+ * data, and wait for an operator.
+ */
 export function keepWithoutWal(): Plan {
   return wait(
     "followed-data-kept",

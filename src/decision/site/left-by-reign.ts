@@ -1,4 +1,7 @@
-/** What an earlier reign of a linked site has left on a member must not pass for part of a later one. */
+/**
+ * Drops the logical slots that an earlier epoch of a linked site has left on a member, so that they are not
+ * mistaken for part of a later epoch.
+ */
 
 import type { MemberView } from "../member-view.ts";
 import { restartStandby } from "../members/planned-stops.ts";
@@ -7,11 +10,14 @@ import { hasSlotsToLose, isCopier } from "./copy-slots.ts";
 import { seenSource } from "./follow-source.ts";
 
 /**
- * A logical slot from before the other site wrote would send changes again that its consumer got there. PostgreSQL drops no copy of a slot
- * on a standby, so that takes a restart. A server's own slots are dropped while it runs (`plan-logical-slots.ts`), and this way only if one
- * is left when it is to pledge. Null: there is nothing to do.
+ * Plans a restart that drops stale logical slots, or returns null if there are none to drop.
  *
- * @param view as `asFollower` gives it.
+ * A logical slot from before the other site was the primary site would send changes again that its consumer
+ * has already received there. PostgreSQL cannot drop a synchronized slot on a running standby, so that takes
+ * a restart. Slots that were created on the server itself are dropped while it runs
+ * (`plan-logical-slots.ts`), and by a restart only if one remains when the member is to pledge.
+ *
+ * @param view the view that `asFollower` returns.
  */
 export function decideOldSlots(view: MemberView): Plan | null {
   const { state, postgres } = view;
@@ -33,7 +39,10 @@ export function decideOldSlots(view: MemberView): Plan | null {
   };
 }
 
-/** PostgreSQL moves the head's copies on, and drops those whose slots are gone, as long as the source lets it. */
+/**
+ * Checks whether this member keeps its synchronized slots. As long as the source allows synchronization,
+ * PostgreSQL advances the standby leader's copies, and drops those whose slots are gone.
+ */
 function keepsCopies(view: MemberView): boolean {
   const logical = seenSource(view)?.logical;
   return isCopier(view) && (logical === undefined || logical.hasSiteSlot || logical.slots.length > 0);

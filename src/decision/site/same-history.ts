@@ -1,6 +1,11 @@
 /**
- * A source that is no linked site may be set back while this site does not see it, and write other WAL on the same timeline. So its head goes
- * on after a break of the stream only once the last bytes of its WAL were compared with the source's.
+ * Guards against an external source (one that is not a linked site) whose history has changed unnoticed:
+ * 1. The stream breaks, and the source is restored from a snapshot or an older copy.
+ * 2. The source writes different WAL on the same timeline, past the position that this site has received.
+ * 3. The standby leader reconnects, and would append that WAL to its own.
+ *
+ * So after a break in the stream, the standby leader resumes only once the last bytes of its WAL have been
+ * compared with the source's.
  */
 import type { Position } from "../../base/lsn.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
@@ -10,12 +15,15 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { relate } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
 
-/** A server that may or may not have the WAL for its start is left to try for so long. */
+/**
+ * How long a server tries to start without an upstream if it is not known whether it has the WAL that it
+ * needs to start.
+ */
 const STARTING_ALONE_MS = 3_000;
 
 type Own = Pick<MemberStatus, "postgres" | "promises">;
 
-/** Its source is no linked site. */
+/** Checks whether this member is the standby leader of a cluster whose source is not a linked site. */
 export function isHeadOfStranger({
   state: { following },
   selfId,
@@ -23,13 +31,17 @@ export function isHeadOfStranger({
   return following?.headId === selfId && following.source !== null;
 }
 
-/** Up to where the source should have this member's WAL. Null: nowhere, it is not known yet, or a stream shows it. */
+/**
+ * Returns the position up to which the source should have the same WAL as this member. Null if there is no
+ * such position, if it is not known yet, or if a running stream already shows that the WAL matches.
+ */
 export function positionToCompare(state: ClusterState, { postgres, promises }: Own): Position | null {
   const { following } = state;
   if (following == null || postgres.kind !== "standby" || postgres.isReplayingOwnWal === true) return null;
   const { timeline, receivedLsn: lsn } = postgres;
   const relation = relate({ timeline, replayedLsn: lsn, promises }, followedReign(state, following));
-  // It may have left an earlier timeline sooner than the source did.
+  // The member may have left an earlier timeline sooner than the source did. Its present timeline then has
+  // nothing to compare.
   if (relation.kind === "forked")
     return relation.timeline === timeline ? { timeline, lsn: relation.atLsn } : null;
   return relation.kind === "behind" && !isConnected(state, { postgres, promises }) ? { timeline, lsn } : null;
@@ -41,7 +53,10 @@ function isConnected({ following }: ClusterState, { postgres }: Own): boolean {
   return upstream !== undefined && plain(upstream) === plain(following?.address);
 }
 
-/** What the member's last look has found for the present end of its WAL. Null: nothing. */
+/**
+ * Returns the comparison that the member's last probe made for the present end of its WAL. Null if there is
+ * none.
+ */
 export function comparisonOf(view: MemberView): Comparison | null {
   const { following } = view.state;
   const look = view.observations.get(view.selfId)?.status.source;
@@ -52,7 +67,10 @@ export function comparisonOf(view: MemberView): Comparison | null {
   return compared?.timeline === wanted.timeline && compared.lsn === wanted.lsn ? compared : null;
 }
 
-/** Whether this member must neither stream from the source nor be rewound to it yet. Where nothing can be compared, it may. */
+/**
+ * Checks whether this member must neither stream from the source nor be rewound to it yet. If nothing can be
+ * compared, it may do both.
+ */
 export function awaitsComparison(view: MemberView): boolean {
   if (!isHeadOfStranger(view)) return false;
   const { postgres } = view;
@@ -63,7 +81,10 @@ export function awaitsComparison(view: MemberView): boolean {
   return likeness !== "same" && likeness !== "unknown";
 }
 
-/** As after a rewind. It tells the end of its WAL only once it runs. */
+/**
+ * Checks whether the server needs WAL from the source to become consistent, as after a rewind. Such a server
+ * cannot be compared first, because it reports the end of its WAL only once it runs.
+ */
 function needsWalToStart({ postgres, reach, startingMs }: MemberView): boolean {
   if (postgres.kind !== "starting" || postgres.recovery === undefined) return false;
   const { lsn } = postgres.recovery.consistentAt;

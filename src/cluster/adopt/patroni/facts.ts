@@ -1,45 +1,53 @@
-/** What a host knows of the Patroni that manages its PostgreSQL, or did. It holds no password: only what is named here leaves the host. */
+/**
+ * What a host knows about the Patroni that manages or has managed its PostgreSQL. Only the fields declared in
+ * this file leave the host, so none of Patroni's passwords does.
+ */
 import type { Result } from "../../../base/result.ts";
 
 export interface PatroniFacts {
-  /** Of this member in Patroni. Null: its file was not read. */
+  /** This member's name in Patroni. Null if Patroni's configuration was not read, or has no name. */
   readonly name: string | null;
-  /** The slot that Patroni keeps for this member on its upstream. Null: as `name`. */
+  /** The name of the slot that Patroni maintains for this member on its upstream. Null if `name` is null. */
   readonly memberSlot: string | null;
-  /** Permanent slots of the whole cluster. One may have the name of a member's slot. */
+  /** Patroni's permanent slots, for the whole cluster. One of them may have the name of a member's slot. */
   readonly slots: readonly PatroniSlot[];
-  /** The error is a clause that says why it is not known. */
+  /**
+   * Patroni's cluster-wide configuration. The error is a clause that says why the configuration is not known.
+   */
   readonly dynamic: Result<PatroniDynamic, string>;
   readonly local: Result<PatroniLocal, string>;
-  /** A copy of patroni.yml at this path is read, too. */
+  /** The path at which an operator can put a copy of patroni.yml for guacamole to read. */
   readonly copyFile: string;
 }
 
 export interface PatroniSlot {
   readonly name: string;
   readonly type: "physical" | "logical";
-  /** Null for a physical one, as is `plugin`. */
+  /** Null for a physical slot, as is `plugin`. */
   readonly database: string | null;
   readonly plugin: string | null;
 }
 
-/** From patroni.dynamic.json, Patroni's copy of what `patronictl show-config` shows. */
+/**
+ * Patroni's cluster-wide configuration, as `patronictl show-config` shows it. It is read from Patroni's copy
+ * in patroni.dynamic.json.
+ */
 export interface PatroniDynamic {
   readonly isPaused: boolean;
-  /** Null: `synchronous_mode` is off. */
+  /** Null if Patroni's synchronous replication is off. */
   readonly synchronous: { readonly count: number; readonly isStrict: boolean } | null;
-  /** `maximum_lag_on_failover` */
+  /** Patroni's `maximum_lag_on_failover`. */
   readonly maxLagBytes: number;
   readonly slots: readonly PatroniSlot[];
   readonly features: readonly PatroniFeature[];
 }
 
-/** From patroni.yml. */
+/** Patroni's configuration of one host, from patroni.yml. */
 export interface PatroniLocal {
-  /** Its path, or the variable that held it. */
+  /** Where the configuration was read: its path, or the environment of the Patroni process. */
   readonly source: string;
   readonly name: string | null;
-  /** Of `restapi.listen`. Null: the file does not say. */
+  /** The port of `restapi.listen`. Null if the file does not set it. */
   readonly apiPort: number | null;
   readonly tags: PatroniTags;
   readonly features: readonly PatroniFeature[];
@@ -47,19 +55,22 @@ export interface PatroniLocal {
 
 export interface PatroniTags {
   readonly isNoFailover: boolean;
-  /** Null: not said, or it means `isNoFailover`. */
+  /** Null if `failover_priority` is not set to a positive number, or if `isNoFailover` is true. */
   readonly failoverPriority: number | null;
   readonly isNoSync: boolean;
   readonly isNoLoadBalance: boolean;
   readonly isCloneFrom: boolean;
-  /** A member's name in Patroni. */
+  /** The Patroni name of the member that the tag `replicatefrom` names. Null without that tag. */
   readonly replicateFrom: string | null;
   readonly custom: Readonly<Record<string, string>>;
-  /** Names of the user's own tags that cannot stand in a health check's URL here. */
+  /**
+   * The names of the custom tags that guacamole cannot carry over, because they do not fit into the URL of a
+   * health check.
+   */
   readonly unusable: readonly string[];
 }
 
-/** What is configured in Patroni, and does not come along by itself. */
+/** A feature that is configured in Patroni, and that the adoption does not carry over. */
 export type PatroniFeature =
   | "callbacks"
   | "check_timeline"

@@ -1,10 +1,13 @@
-/** Patroni's tags become the members'. What else it was told, and guacamole is not, is named. */
+/**
+ * The part of an adoption's plan that covers Patroni. Patroni's tags become the members' tags, and each
+ * configured feature that guacamole does not carry over is reported.
+ */
 import { DEFAULT_TAGS, type MemberTags } from "../../member.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "../host.ts";
 import type { PlanPart } from "../part.ts";
 import type { PatroniFeature, PatroniLocal, PatroniTags } from "./facts.ts";
 
-/** The ends of sentences that begin with the feature's name. */
+/** The message for each feature, as the end of a sentence that starts with the feature's name. */
 const FEATURES: Readonly<Record<PatroniFeature, string>> = {
   callbacks:
     "no longer run. Put the program of on_role_change into guacamole.toml ([hooks] on-role-change, with the same arguments), and restart guacamole; the others have no counterpart",
@@ -27,12 +30,16 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
     "cannot be taken over. Promote the cluster first: remove that section with 'patronictl edit-config'. Or follow its source with a new cluster: 'guacamole init --follow'",
 };
 
+/** The features that prevent an adoption. All others cause only a warning. */
 const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
 
 const SYNCHRONOUS_POOLS =
   "Load balancers that check /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
 
-/** Its durability is in `durability.ts`, its cascades are in `following.ts`. */
+/**
+ * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and `following.ts` its
+ * cascading replication.
+ */
 export function planPatroni(takeover: Takeover): PlanPart {
   const { primary } = takeover;
   const hosts = [primary, ...standbyHosts(takeover)];
@@ -82,9 +89,12 @@ export function planPatroni(takeover: Takeover): PlanPart {
   };
 }
 
-/** What an operator has given the member already stays. */
+/**
+ * Returns the Patroni tags to add to a member. The tags that an operator has already given the member are not
+ * changed.
+ */
 function tagsToAdd(own: MemberTags, theirs: PatroniTags, hasPriorities: boolean): Partial<MemberTags> {
-  // A member without the tag has 1 in Patroni, and 0 here.
+  // A member without the tag has the priority 1 in Patroni, but would have 0 in guacamole.
   const failoverPriority = theirs.failoverPriority ?? 1;
   const takesPriority =
     hasPriorities && !theirs.isNoFailover && own.failoverPriority === DEFAULT_TAGS.failoverPriority;

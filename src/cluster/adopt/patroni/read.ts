@@ -1,4 +1,4 @@
-/** Reads Patroni's documents as Patroni 3 and 4 do (`tags.py`, `global_config.py`). */
+/** Interprets Patroni's configuration documents as Patroni 3 and 4 do (`tags.py`, `global_config.py`). */
 
 import { isRecord } from "../../../base/records.ts";
 import { CUSTOM_TAG } from "../../member.ts";
@@ -6,14 +6,14 @@ import type { PatroniDynamic, PatroniFeature, PatroniLocal, PatroniSlot, Patroni
 
 export type Section = Readonly<Record<string, unknown>>;
 
-/** Anything else counts as an empty one. */
+/** Returns the value if it is a mapping. Any other value is treated as an empty section. */
 export function sectionOf(value: unknown): Section {
   return isRecord(value) ? value : {};
 }
 
 const MAX_LAG_BYTES_DEFAULT = 1024 * 1024;
 
-/** @param document patroni.dynamic.json */
+/** Reads Patroni's cluster-wide configuration. @param document the parsed patroni.dynamic.json. */
 export function readDynamic(document: Section): PatroniDynamic {
   const mode = document["synchronous_mode"];
   const isSynchronous = isOn(mode) || String(mode).toLowerCase() === "quorum";
@@ -39,7 +39,7 @@ export function readDynamic(document: Section): PatroniDynamic {
   };
 }
 
-/** @param document patroni.yml */
+/** Reads Patroni's configuration of one host. @param document the parsed patroni.yml. */
 export function readLocal(document: Section, source: string): PatroniLocal {
   const tags = sectionOf(document["tags"]);
   const watchdog = document["watchdog"];
@@ -61,7 +61,7 @@ export function readLocal(document: Section, source: string): PatroniLocal {
   };
 }
 
-/** As Patroni's `slot_name_from_member_name`. */
+/** Derives a slot name from a member's name, as Patroni's `slot_name_from_member_name` does. */
 export function memberSlotOfPatroni(name: string): string {
   const escaped = (char: string) =>
     "-.".includes(char) ? "_" : `u${String(char.codePointAt(0)).padStart(4, "0")}`;
@@ -71,7 +71,9 @@ export function memberSlotOfPatroni(name: string): string {
     .slice(0, 63);
 }
 
-/** Both documents may have this section. */
+/**
+ * Returns the features in the section `postgresql`, which both patroni.yml and patroni.dynamic.json may have.
+ */
 function featuresOfPostgres(document: Section): readonly PatroniFeature[] {
   const postgres = sectionOf(document["postgresql"]);
   const methods = postgres["create_replica_methods"];
@@ -115,7 +117,8 @@ const PATRONIS_TAGS: ReadonlySet<string> = new Set([
 ]);
 
 function tagsOf(tags: Section): PatroniTags {
-  // The tag wins over the priority, and a priority of 0 or less stands for the tag.
+  // `nofailover` and `nosync` override the corresponding priority. Without the tag, a priority of 0 or less
+  // means the same as the tag.
   const isNever = (tag: string, priority: string) =>
     tags[tag] == null ? (integerOf(tags[priority]) ?? 1) <= 0 : isSet(tags[tag]);
   const priority = integerOf(tags["failover_priority"]) ?? 0;
@@ -135,12 +138,15 @@ function tagsOf(tags: Section): PatroniTags {
   };
 }
 
-/** As Patroni's `parse_bool`. */
+/** Parses a boolean as Patroni's `parse_bool` does. */
 function isOn(value: unknown): boolean {
   return ["on", "true", "yes", "1"].includes(String(value).toLowerCase());
 }
 
-/** As Python's `bool`, so the text "false" is set. Patroni reads YAML 1.1, in which `no` and `off` are false; here they arrive as texts. */
+/**
+ * Checks whether a value is true for Python's `bool`, so the string "false" is true. Patroni reads YAML 1.1,
+ * in which `no` and `off` are false, but guacamole's parser delivers them as strings.
+ */
 function isSet(value: unknown): boolean {
   if (typeof value === "string") return !/^(|no|No|NO|off|Off|OFF)$/.test(value);
   return typeof value === "object" && value !== null ? Object.keys(value).length > 0 : Boolean(value);
