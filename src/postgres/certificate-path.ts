@@ -1,13 +1,18 @@
-/** What a client needs of the certificates that a server shows. */
+/**
+ * Derives from a server's certificate chain what a client needs in order to verify the server: the root CA,
+ * the host names, and the period of validity.
+ */
 import { X509Certificate } from "node:crypto";
 import { authorityKeyOf } from "../base/der.ts";
 import type { CertificatePath } from "../cluster/identity/own-tls.ts";
 
 /**
- * Clients use their own copy of a root, and ignore certificates that do not lead to it.
+ * Follows the chain from the server's certificate towards its root CA. Clients use their own copy of the root
+ * and ignore certificates that do not lead to it, so this function skips self-signed and unrelated
+ * certificates too.
  *
- * @param chain PEM, the server's certificate first.
- * @throws if one cannot be read.
+ * @param chain the certificates in PEM, with the server's first.
+ * @throws if a certificate cannot be parsed.
  */
 export function pathOf([first = "", ...others]: readonly string[]): CertificatePath {
   const endOf = ({ validToDate }: X509Certificate) => validToDate.getTime();
@@ -32,7 +37,10 @@ export function pathOf([first = "", ...others]: readonly string[]): CertificateP
   };
 }
 
-/** Each member's status has them. */
+/**
+ * The most host names that are reported for a certificate. They are limited because each member's status
+ * contains them.
+ */
 const NAMES_MAX = 50;
 
 function namesIn(alternatives: string): readonly string[] {

@@ -1,12 +1,22 @@
-/** The checkpoints before a planned stop. */
+/** Writes checkpoints before a planned stop, so that the shutdown checkpoint has little left to write. */
 import type { Clock } from "../base/clock.ts";
 
-/** A shutdown that has no more to write than this is not noticed. */
+/**
+ * A checkpoint that takes less than this time is the last one, because nobody notices a shutdown checkpoint
+ * of that length.
+ */
 const SHORT_MS = 100;
-/** A round that takes more of the time of the one before has met the load: the next would leave as much. */
+/**
+ * If a checkpoint takes more than this fraction of the previous one's time, the checkpoints are only keeping
+ * pace with the write load. Another one would leave as many dirty pages behind.
+ */
 const SHRINKING_SHARE = 0.75;
 
-/** Each writes the pages that were changed during the one before, and the shutdown has to write those that are changed during the last. */
+/**
+ * Repeats the checkpoint until it is short, or stops getting shorter. Each checkpoint writes the pages that
+ * were changed during the previous one, and the shutdown has to write the pages that are changed during the
+ * last one.
+ */
 export async function checkpointUntilShort(
   checkpoint: () => PromiseLike<unknown>,
   clock: Clock,

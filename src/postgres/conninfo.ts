@@ -1,18 +1,25 @@
+/**
+ * Renders the libpq connection strings with which the WAL receiver and PostgreSQL's programs connect to
+ * another server.
+ */
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { Upstream } from "../cluster/managed-settings.ts";
 import type { SourceLogin } from "../cluster/site/following.ts";
 
-/** What a member connects to others with. */
+/** The TLS files and the password file with which a member connects to other servers. */
 export interface MemberFiles {
-  /** Only the cluster's CAs. */
+  /** The file with the trusted CAs. For a connection to another member it has only the cluster's CAs. */
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
   readonly passwordFile: string;
 }
 
-/** What a member connects to a server with that is no member: its CAs and its password. It is shown no certificate. */
+/**
+ * Returns the files for a connection to a server outside the cluster: that server's CAs and the password for
+ * it. No client certificate is presented.
+ */
 export function outsideFiles(caFile: string, passwordFile: string): MemberFiles {
   return { caFile, passwordFile, certificateFile: NO_FILE, keyFile: NO_FILE };
 }
@@ -20,26 +27,35 @@ export function outsideFiles(caFile: string, passwordFile: string): MemberFiles 
 /** How PostgreSQL's programs connect to another server. */
 export interface ReplicationConnection extends Upstream, MemberFiles {
   readonly applicationName: string;
-  /** For `pg_rewind`, which uses SQL. Null: for the replication protocol. */
+  /**
+   * The database for an SQL connection, as `pg_rewind` needs. Null for a connection that uses the replication
+   * protocol.
+   */
   readonly database: string | null;
 }
 
-/** libpq's `key='value' …`, for a question. */
+/** Renders libpq's `key='value' …` connection string for a short query, with short timeouts. */
 export function renderConninfo(connection: ReplicationConnection): string {
   return render(connection, connection.outside === undefined ? NEAR_LIMITS : FAR_LIMITS);
 }
 
-/** The same for a stream. */
+/** Renders the connection string for streaming replication. */
 export function renderStreamConninfo(connection: ReplicationConnection): string {
   return render(connection, lastingLimits(STREAM_TIMEOUT_S));
 }
 
-/** The same for a clone or a rewind. The source would compile `pg_rewind`'s list of files for longer than the query takes. */
+/**
+ * Renders the connection string for a clone or a rewind. JIT is off, because the source would take longer to
+ * compile `pg_rewind`'s query for the file list than to run it.
+ */
 export function renderCopyConninfo(connection: ReplicationConnection): string {
   return render(connection, lastingLimits(COPY_TIMEOUT_S, ["jit=off"]));
 }
 
-/** libpq looks up no name that has a `hostaddr`, and still verifies certificates by the name. It wants a `host` for each address. */
+/**
+ * Returns libpq's `host` and `hostaddr` for an upstream. With a `hostaddr` libpq does not resolve the host
+ * name, but still verifies certificates against that name. libpq needs one `host` entry for each address.
+ */
 export function hostFields({ host, addresses }: Upstream): {
   readonly host: string;
   readonly hostaddr?: string;
@@ -51,7 +67,10 @@ export function hostFields({ host, addresses }: Upstream): {
   return { host: fitting.map(() => host).join(), hostaddr: fitting.join() };
 }
 
-/** PostgreSQL cuts `primary_conninfo` off after 1,024 bytes, of which the other fields take about 600. */
+/**
+ * The longest that `host` and `hostaddr` may be together. PostgreSQL truncates `primary_conninfo` after 1,024
+ * bytes, of which the other fields take about 600.
+ */
 const HOSTS_LENGTH_MAX = 330;
 
 function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
@@ -72,25 +91,36 @@ function render(connection: ReplicationConnection, limits: readonly (readonly [s
 }
 
 /**
- * After this time PostgreSQL and TCP give up a stream that is silent. It only clears away what nobody wants: members notice silence by
- * themselves (`agent/replication/stream-watch.ts`). It is a constant because another `primary_conninfo` restarts the WAL receiver.
+ * The time after which PostgreSQL and TCP close a replication stream that is silent. This timeout only cleans
+ * up abandoned connections, because members detect a silent stream themselves
+ * (`agent/replication/stream-watch.ts`). It is a constant because a change of `primary_conninfo` restarts the
+ * WAL receiver.
  */
 export const STREAM_TIMEOUT_S = 120;
 
-/** A copy cannot connect anew. After an outage of two minutes TCP's next try may take two more (`TCP_RTO_MAX`). */
+/**
+ * The timeout for the connection of a clone or a rewind, which cannot reconnect. After an outage of two
+ * minutes, TCP's next retransmission may take two more (`TCP_RTO_MAX`).
+ */
 const COPY_TIMEOUT_S = 300;
 
-/** For both ends of a connection. */
+/**
+ * Returns the timeout and keepalive fields for a long-lived connection. They configure the client and,
+ * through `options`, the server.
+ */
 function lastingLimits(timeoutS: number, settings: string[] = []): readonly (readonly [string, string])[] {
-  // A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`).
+  // A standby replies every second, so the server sends keepalive probes only to a silent standby. The
+  // supervisor counts these probes (`supervisor/process/client-socket.ts`).
   const ofSender = [
     `wal_sender_timeout=${timeoutS}s`,
     `tcp_user_timeout=${timeoutS * 1_000}`,
     "tcp_keepalives_idle=2",
     "tcp_keepalives_interval=1",
-    // Linux takes at most 127, and goes by `tcp_user_timeout` instead.
+    // Linux accepts a count of at most 127, and uses `tcp_user_timeout` instead of the count when that is
+    // set.
     `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
-    // `pg_rewind` turns the other timeouts off itself. It is idle while it reads its own files and WAL, and a rewind that fails costs a clone.
+    // `pg_rewind` turns off the other session timeouts itself. Its session is idle while it reads local files
+    // and WAL, and after a failed rewind the member must be cloned.
     "idle_session_timeout=0",
     ...settings,
   ];
@@ -104,7 +134,10 @@ function lastingLimits(timeoutS: number, settings: string[] = []): readonly (rea
   ];
 }
 
-/** A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default. */
+/**
+ * The timeouts for a short query within the cluster. They detect a vanished peer within seconds, where the
+ * kernel's defaults would take hours.
+ */
 const NEAR_LIMITS = [
   ["connect_timeout", "3"],
   ["keepalives_idle", "2"],
@@ -113,7 +146,10 @@ const NEAR_LIMITS = [
   ["tcp_user_timeout", "5000"],
 ] as const;
 
-/** The way to another site loses packets for seconds. */
+/**
+ * The timeouts for a short query to a server outside the cluster. They are longer, because the network to
+ * another site may lose packets for seconds.
+ */
 const FAR_LIMITS = [
   ["connect_timeout", "5"],
   ["keepalives_idle", "10"],
@@ -122,12 +158,17 @@ const FAR_LIMITS = [
   ["tcp_user_timeout", "30000"],
 ] as const;
 
-/** With a root file, also the one in the home directory, `require` would verify the server by it. Nobody can create this one. */
+/**
+ * A path at which nobody can create a file. If libpq finds a root certificate file, even the default one in
+ * the home directory, `sslmode=require` verifies the server against it.
+ */
 const NO_FILE = "/dev/null/none";
 
 /**
- * A server that asks for the password may show a certificate of the owner's CA, which others have too. With channel binding it proves that it
- * knows the password's verifier, and that nobody is in between.
+ * Returns the fields with which libpq authenticates another member's server. A server that asks for the
+ * password may present a certificate from the user's own CA, which also issues certificates to other servers.
+ * Channel binding then proves that the server knows the password's verifier, and that there is no man in the
+ * middle.
  */
 function proofOfServer(connection: ReplicationConnection): readonly (readonly [string, string])[] {
   if (connection.asksPassword !== true)
@@ -143,6 +184,7 @@ function proofOfServer(connection: ReplicationConnection): readonly (readonly [s
   ];
 }
 
+/** Returns the fields with which libpq authenticates a server outside the cluster, and logs in to it. */
 function proofOfOutside(
   { tls, caPem, password }: SourceLogin,
   { caFile, passwordFile }: MemberFiles,

@@ -1,3 +1,7 @@
+/**
+ * Reads PostgreSQL's control file, `global/pg_control`: completely with `pg_controldata`, and single fields
+ * directly from its bytes.
+ */
 import { readFileSync } from "node:fs";
 import { endianness } from "node:os";
 import { join } from "node:path";
@@ -8,42 +12,57 @@ import { askProgram } from "../system/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import type { WalForm } from "./wal/wal-segments.ts";
 
-/** The control file of a stopped server's data directory, read by `pg_controldata`. */
+/** The contents of a stopped server's control file, as `pg_controldata` prints them. */
 export interface ControlData {
   readonly systemIdentifier: string;
   /**
-   * The newest timeline in the control file: that of the latest checkpoint, or that of the minimum recovery end point, which is newer
-   * between a promotion (or a standby's first flush) and the next checkpoint.
+   * The newest timeline in the control file: the timeline of the latest checkpoint, or that of the minimum
+   * recovery point. The latter is newer between a promotion (or a standby's first flush) and the next
+   * checkpoint.
    */
   readonly timeline: TimelineId;
   readonly checkpointTimeline: TimelineId;
   readonly checkpointLsn: Lsn;
-  /** The start of recovery, unless a backup label says otherwise. */
+  /** The LSN at which recovery starts, unless a `backup_label` names another. */
   readonly redoLsn: Lsn;
-  /** For example `in production`, `shut down`, `shut down in recovery`, `in archive recovery`. */
+  /**
+   * The database cluster state, such as `in production`, `shut down`, `shut down in recovery` or `in archive
+   * recovery`.
+   */
   readonly state: string;
   readonly walSegmentBytes: number;
   readonly walPageBytes: number;
   readonly hasChecksums: boolean;
-  /** `wal_level` is `minimal`, as `pg_resetwal` leaves it. Absent: it is higher. */
+  /**
+   * Set if `wal_level` is `minimal`, which is how `pg_resetwal` leaves the control file. Absent if the level
+   * is higher.
+   */
   readonly isMinimal?: true;
-  /** The lines that are fixed when PostgreSQL is compiled. A server does not start on data with others. */
+  /**
+   * The values that are fixed when PostgreSQL is compiled, by their labels in `pg_controldata`. A server does
+   * not start on data with different values.
+   */
   readonly build: Readonly<Record<string, string>>;
   /**
-   * A standby's data files contain nothing after this position. Null: it is no standby, or a clone that waits for the end of its
-   * backup, whose position is not known in advance.
+   * The position after which a standby's data files contain no changes. Null if the data is not a standby's,
+   * or is a clone that has yet to reach the end of its backup, whose position is not known in advance.
    */
   readonly consistentAt: Position | null;
-  /** The minimum parameters for a standby with this data. */
+  /**
+   * The lowest values of `max_connections` and the related limits with which a standby can run on this data.
+   */
   readonly limits: StandbyLimits;
 }
 
-/** The sizes that are needed to read this data's WAL files. */
+/** Returns the segment size and the page size, which are needed to read this data's WAL files. */
 export function formOf({ walSegmentBytes, walPageBytes }: ControlData): WalForm {
   return { segmentBytes: walSegmentBytes, pageBytes: walPageBytes };
 }
 
-/** Runs `pg_controldata`. The error is its message, for people. @throws {Error} as `askProgram`: then nothing is known of the data. */
+/**
+ * Runs `pg_controldata` and parses its output. The error is a message for users.
+ * @throws {Error} if the program times out (see `askProgram`). Nothing is known about the data then.
+ */
 export async function readControlData(
   binDirectory: string,
   dataDirectory: string,
@@ -52,7 +71,7 @@ export async function readControlData(
   return text.ok ? parseControlData(text.value) : text;
 }
 
-/** The same, with the program's output as it is. */
+/** Runs `pg_controldata` like `readControlData`, but returns the output unparsed. */
 export async function askControlData(
   binDirectory: string,
   dataDirectory: string,
@@ -61,7 +80,10 @@ export async function askControlData(
   return run.ok ? ok(run.value.stdout) : err(`pg_controldata failed: ${run.error.message}`);
 }
 
-/** As `readControlData`, for data that must be readable. @throws {Error} with its message. */
+/**
+ * Like `readControlData`, for data whose control file must be readable.
+ * @throws {Error} with the message of `pg_controldata` if the file is not readable.
+ */
 export async function controlOf(
   { binDirectory }: { readonly binDirectory: string },
   dataDirectory: string,
@@ -71,7 +93,10 @@ export async function controlOf(
   return control.value;
 }
 
-/** When the latest checkpoint began, rounded down to a second. @throws {Error} with the message of `pg_controldata`. */
+/**
+ * Returns when the latest checkpoint started, in milliseconds since 1970, rounded down to a second.
+ * @throws {Error} with the message of `pg_controldata`.
+ */
 export async function readCheckpointTime(binDirectory: string, dataDirectory: string): Promise<number> {
   const command = [join(binDirectory, "pg_controldata"), "-D", dataDirectory];
   const run = await askProgram(command, { TZ: "UTC" });
@@ -81,20 +106,30 @@ export async function readCheckpointTime(binDirectory: string, dataDirectory: st
   return atMs;
 }
 
-/** Of ControlFileData: after the system identifier and two versions comes the state (DB_SHUTDOWNED, DB_SHUTDOWNED_IN_RECOVERY). */
+/**
+ * The byte offset of the state in PostgreSQL's `ControlFileData`. The state follows the system identifier and
+ * two version numbers.
+ */
 const STATE_AT = 16;
+/** The values of the states `DB_SHUTDOWNED` and `DB_SHUTDOWNED_IN_RECOVERY`. */
 const SHUT_DOWN: ReadonlySet<number> = new Set([1, 2]);
 
-/** Whether a server that is being stopped has written its last checkpoint. Cheap: it is asked again and again. */
+/**
+ * Checks whether a server that is being stopped has written its shutdown checkpoint. The check is polled, so
+ * it reads the control file directly.
+ */
 export function hasShutDown(dataDirectory: string): boolean {
   const state = readFileSync(join(dataDirectory, "global", "pg_control")).subarray(STATE_AT, STATE_AT + 4);
   return SHUT_DOWN.has(endianness() === "LE" ? state.readUInt32LE() : state.readUInt32BE());
 }
 
-/** After the state and a time. */
+/**
+ * The byte offset of the latest checkpoint's LSN in `ControlFileData`. The LSN follows the state and a
+ * timestamp.
+ */
 const CHECKPOINT_AT = 32;
 
-/** `checkpointLsn` as of this moment, without a run of `pg_controldata`. */
+/** Reads the current `checkpointLsn` directly from the control file, without running `pg_controldata`. */
 export function latestCheckpoint(dataDirectory: string): Lsn {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
   const lsn =
@@ -102,11 +137,17 @@ export function latestCheckpoint(dataDirectory: string): Lsn {
   return Number(lsn) as Lsn;
 }
 
-/** The copy of the checkpoint follows its position, and begins with the redo point and the timeline. */
+/**
+ * The byte offset of the redo LSN in `ControlFileData`. A copy of the checkpoint record follows the
+ * checkpoint's LSN, and starts with the redo LSN and the timeline.
+ */
 const REDO_AT = 40;
 const REDO_TIMELINE_AT = 48;
 
-/** Where a crash recovery would begin at this moment, without a run of `pg_controldata`. */
+/**
+ * Returns the position at which a crash recovery would start at this moment. It reads the control file
+ * directly, without running `pg_controldata`.
+ */
 export function latestRedo(dataDirectory: string): Position {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
   const [view, isLittle] = [new DataView(file.buffer, file.byteOffset, file.length), endianness() === "LE"];
@@ -116,9 +157,10 @@ export function latestRedo(dataDirectory: string): Position {
   };
 }
 
+/** Matches the labels of the values that are fixed when PostgreSQL is compiled. */
 const OF_BUILD = /version number$|block size$|^(?:Maximum|Blocks per|Size of|Float8) /;
 
-/** Reads the output of `pg_controldata` (with `LC_ALL=C`). */
+/** Parses the output of `pg_controldata`, which must have run with `LC_ALL=C`. */
 export function parseControlData(text: string): Result<ControlData, string> {
   const fields = new Map<string, string>();
   for (const line of text.split("\n")) {
@@ -174,7 +216,8 @@ function consistentAt(fields: ReadonlyMap<string, string>): Position | null {
   };
   const timeline = Number(fields.get("Min recovery ending loc's timeline")) as TimelineId;
   const minRecovery = lsnOf("Minimum recovery ending location");
-  // The end of a rewind and of a standby's backup is known. That of a primary's backup is not.
+  // The control file has the backup's end location after a rewind, and for a backup that was taken from a
+  // standby. For a backup from a primary it does not.
   const backupEnd = lsnOf("Backup end location");
   const isBackup = lsnOf("Backup start location") > LSN_ZERO;
   if (!(timeline >= 1) || minRecovery === LSN_ZERO || (isBackup && backupEnd === LSN_ZERO)) return null;

@@ -1,6 +1,10 @@
 /**
- * Reads the control file of a member's own data again without a program: a failover waits for it when the postmaster has ended.
- * `pg_controldata` stays the judge. It reads each data directory first, and any file in which more has changed than a running server changes.
+ * Re-reads the control file of the member's data directory without running a program, because a failover
+ * waits for this read after the postmaster has exited.
+ *
+ * `pg_controldata` remains the authority. It does the first read of each data directory, and every read of a
+ * file in which more has changed than a running server changes. Otherwise its last output is reused, with the
+ * changing fields decoded from the file's bytes.
  */
 import { readFileSync } from "node:fs";
 import { endianness } from "node:os";
@@ -11,11 +15,17 @@ import type { Result } from "../base/result.ts";
 import { askControlData, type ControlData, parseControlData } from "./control-data.ts";
 
 const IS_LITTLE = endianness() === "LE";
-/** The part of ControlFileData (`pg_control.h`) from the state to the parameters that standbys need, with a checkpoint of 88 bytes. */
+/**
+ * The byte range of `ControlFileData` (`pg_control.h`) that a running server changes: from the state to the
+ * parameters that standbys need. The offsets assume a checkpoint record of 88 bytes.
+ */
 const CHANGING = { from: 16, to: 204 } as const;
-/** By the place of the checksum (up to PostgreSQL 17, in 18, in 19): by how many bytes the copy of the checkpoint is longer than that. */
+/**
+ * The known layouts of the control file: up to PostgreSQL 17, in 18, and in 19. The key is the offset of the
+ * checksum, and the value is by how many bytes the copy of the checkpoint record is longer than 88.
+ */
 const SHIFTS: Readonly<Record<number, number>> = { 288: 0, 292: 0, 308: 8 };
-/** DBState, as `pg_controldata` words it. */
+/** The values of PostgreSQL's `DBState`, as `pg_controldata` prints them. */
 const STATES = [
   "starting up",
   "shut down",
@@ -26,10 +36,16 @@ const STATES = [
   "in production",
 ];
 
-/** The program's last answer, if the file's bytes said the same. */
+/**
+ * The last output of `pg_controldata` that agreed with the fields decoded from the file, together with the
+ * file's bytes.
+ */
 let judged: { readonly of: string; readonly bytes: Buffer; readonly text: string } | null = null;
 
-/** As `readControlData`. It waits for the disk of the data. */
+/**
+ * Like `readControlData`, but runs `pg_controldata` only when necessary. The read is synchronous, so it
+ * blocks while the data's disk hangs.
+ */
 export async function readOwnControl(
   binDirectory: string,
   dataDirectory: string,
@@ -46,7 +62,10 @@ export async function readOwnControl(
   return control;
 }
 
-/** All before the checksum. Null: the file is missing, torn, damaged or of an unknown layout, and the program says which. */
+/**
+ * Returns the bytes of the control file before its checksum, if the checksum is valid. Returns null if the
+ * file is missing, torn, damaged or of an unknown layout; `pg_controldata` then reports the problem.
+ */
 function checkedBytes(dataDirectory: string): Buffer | null {
   let file: Buffer;
   try {
@@ -61,12 +80,16 @@ function checkedBytes(dataDirectory: string): Buffer | null {
   return end === undefined ? null : file.subarray(0, end);
 }
 
+/** Checks whether two control files differ only in the bytes that a running server changes. */
 function isOfSameData(one: Buffer, other: Buffer): boolean {
   const isSame = (from: number, to?: number) => one.subarray(from, to).equals(other.subarray(from, to));
   return isSame(0, CHANGING.from) && isSame(CHANGING.to + (SHIFTS[one.length] ?? 0));
 }
 
-/** Later lines take the place of earlier ones. */
+/**
+ * Parses an earlier output of `pg_controldata`, updated with the changing fields from `bytes`. These fields
+ * are appended as lines, because the parser lets a later line override an earlier one.
+ */
 function withChanges(text: string, bytes: Buffer): Result<ControlData, string> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const shift = SHIFTS[bytes.length] ?? 0;

@@ -1,13 +1,22 @@
-/** What is known of a data directory without a look at it: the supervisor's front may import this. */
+/**
+ * File names and modes that hold for every data directory. Nothing in this file touches the disk, so the
+ * supervisor's main thread may import it.
+ */
 import type { Stats } from "node:fs";
 
-/** In the data directory, so that it is copied and moved with the data. */
+/**
+ * The name of the marker file that identifies a data directory as a guacamole cluster's. The file is inside
+ * the data directory, so that it is copied and moved with the data.
+ */
 export const MARKER = "guacamole.json";
 
 export const OWNER_ONLY = 0o600;
 export const GROUP_READS = 0o040;
 
-/** For a file in this directory (`data-files.ts`). */
+/**
+ * Returns the mode for a new file in the directory: the group may read the file if it may read the directory
+ * (see `data-files.ts`).
+ */
 export function fileModeIn(directory: Pick<Stats, "mode">): number {
   return OWNER_ONLY | (directory.mode & GROUP_READS);
 }

@@ -1,3 +1,7 @@
+/**
+ * Inspects a data directory by its files, and manages guacamole's marker file and PostgreSQL's signal files
+ * in it.
+ */
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
@@ -12,22 +16,32 @@ import { writeDataFile } from "./data-files.ts";
 import { wayOutInImage } from "./stock-image.ts";
 
 /**
- * What a data directory contains, by its files only: nothing, guacamole's data (with its marker), or foreign data, which is never
- * touched.
+ * What a data directory contains, judged only by its files: nothing, guacamole's data (which has the marker
+ * file), or foreign data, which is never touched.
  */
 export type DirectoryContents =
   | { readonly kind: "absent" }
   | {
       readonly kind: "foreign";
       readonly detail: string;
-      /** It is a cluster's own data, and the programs are of another major. */
+      /**
+       * Set if the data has guacamole's marker file, but is of another major version than PostgreSQL's
+       * programs.
+       */
       readonly isOfOtherMajor?: true;
-      /** Of a data directory that no cluster has marked. Absent: there is none, or it cannot be read. */
+      /**
+       * The system identifier of a data directory without a marker file. Absent if there is no PostgreSQL
+       * data of the programs' major version, or the identifier cannot be read.
+       */
       readonly systemIdentifier?: string;
     }
   | { readonly kind: "ours"; readonly clusterId: ClusterId };
 
-/** Looks only at the files. `major` is that of the programs: data of another major version is not touched. */
+/**
+ * Classifies a data directory by its files alone.
+ * @param major the major version of PostgreSQL's programs. Data of another major version is foreign, and so
+ * is not touched.
+ */
 export function inspectDataDirectory(dataDirectory: string, major: number): DirectoryContents {
   let names: readonly string[];
   try {
@@ -66,17 +80,20 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
   return { kind: "ours", clusterId };
 }
 
-/** A new data directory is renamed to its place, which is impossible for a mount point. */
+/**
+ * Explains why the data directory must not be a mount point. A new data directory is renamed to that path,
+ * which is impossible for a mount point.
+ */
 export function whyNoMountPoint(dataDirectory: string): string {
   return `${dataDirectory} is a mount point, which cannot be replaced as a whole; set postgres.data-dir to a directory inside it, such as ${join(dataDirectory, "data")}`;
 }
 
 /**
- * Removes permissions with which PostgreSQL refuses to start. Volumes set them (`fsGroup` in Kubernetes). The file of another user is not
- * changed: PostgreSQL reports it.
+ * Removes permissions with which PostgreSQL refuses to start. Volumes set such permissions (`fsGroup` in
+ * Kubernetes). A file that belongs to another user is not changed, and PostgreSQL reports it.
  *
- * @param forbidden bits of the mode.
- * @returns whether one of them was set.
+ * @param forbidden the mode bits to clear.
+ * @returns whether any of these bits was cleared.
  */
 export function closeToOthers(path: string, forbidden: number): boolean {
   if (!isOpenToOthers(path, forbidden)) return false;
@@ -84,20 +101,29 @@ export function closeToOthers(path: string, forbidden: number): boolean {
   return true;
 }
 
-/** Whether `closeToOthers` has something to do. */
+/**
+ * Checks whether the file belongs to this user and has any of the `forbidden` mode bits, so that
+ * `closeToOthers` would change it.
+ */
 export function isOpenToOthers(path: string, forbidden: number): boolean {
   const stat = statSync(path, { throwIfNoEntry: false });
   return stat !== undefined && (stat.mode & forbidden) !== 0 && stat.uid === process.getuid?.();
 }
 
-/** PostgreSQL's major version of the data, whoever created it. Null: there is none, or it cannot be read. */
+/**
+ * Returns the PostgreSQL major version of the data, whoever created it. Returns null if there is no data, or
+ * `PG_VERSION` cannot be read.
+ */
 export function majorOfData(dataDirectory: string): number | null {
   const version = readIfAllowed(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8"));
   const major = Number.parseInt(version ?? "", 10);
   return Number.isNaN(major) ? null : major;
 }
 
-/** As far as the files show. Only people know whose data it is. */
+/**
+ * Describes a data directory that guacamole did not create, as far as its files show. Only a person can know
+ * whose data it is.
+ */
 function describeStranger(dataDirectory: string): string {
   const version = readIfAllowed(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8").trim());
   const known = readIfAllowed(() => {
@@ -107,7 +133,10 @@ function describeStranger(dataDirectory: string): string {
   return `${dataDirectory} holds a PostgreSQL${version === null ? "" : ` ${version}`} data directory that guacamole did not create${known ?? ""}`;
 }
 
-/** The control file starts with it, in the machine's byte order. */
+/**
+ * Returns the system identifier, or null if it cannot be read. The control file starts with the identifier in
+ * the machine's byte order, which is assumed to be little-endian.
+ */
 export function identifierOf(dataDirectory: string): string | null {
   return readIfAllowed(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
 }
@@ -116,22 +145,32 @@ function controlFileOf(dataDirectory: string): string {
   return join(dataDirectory, "global", "pg_control");
 }
 
-/** Null: the file does not exist, belongs to another user, or is damaged. */
+/**
+ * Returns the result of `read`, or null if it throws, as it does for a file that is missing, belongs to
+ * another user or is damaged.
+ */
 function readIfAllowed(read: () => string): string | null {
   try {
     return read();
   } catch {
-    // For information only, so an unreadable value is left out.
+    // The value is only informational, so it is omitted if it cannot be read.
     return null;
   }
 }
 
-/** Null: there is none, or it cannot be read. The caller reports that, and nothing touches the directory. */
+/**
+ * Reads guacamole's marker file. Returns null if the file is missing, unreadable or damaged. The caller then
+ * reports that, and nothing touches the directory.
+ */
 export function readMarker(dataDirectory: string): Marker | null {
   return parseMarker(readIfAllowed(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
 }
 
-/** For a verdict on the data, which must not rest on a file that cannot be read. Null: there is none. @throws errors of the file system. */
+/**
+ * Like `readMarker`, for a verdict on the data, which must not mistake an unreadable file for a missing one.
+ * Returns null if the marker file is missing or its contents are invalid.
+ * @throws errors of the file system.
+ */
 export function readMarkerOrThrow(dataDirectory: string): Marker | null {
   return parseMarker(unlessMissingSync(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
 }
@@ -148,12 +187,15 @@ function parseMarker(text: string | null): Marker | null {
       ...(typeof foundBy === "string" ? { foundBy } : {}),
     };
   } catch {
-    // A damaged marker counts as a missing one.
+    // A damaged marker file is treated as missing.
     return null;
   }
 }
 
-/** Marks the directory as this cluster's. From then on it is not `foreign`. */
+/**
+ * Writes the marker file that identifies the directory as this cluster's. From then on the directory is not
+ * `foreign`.
+ */
 export function markDataDirectory(
   dataDirectory: string,
   clusterId: ClusterId,
@@ -162,33 +204,48 @@ export function markDataDirectory(
   writeDataFile(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId, ...more })}\n`);
 }
 
-/** From here on the data is no cluster's, and guacamole does not touch it. */
+/** Removes the marker file. From then on the data belongs to no cluster, and guacamole does not touch it. */
 export function unmarkDataDirectory(dataDirectory: string): void {
   removeDurably(join(dataDirectory, MARKER));
 }
 
-/** PostgreSQL starts as a standby, whatever it was before: only an appointment makes a primary. */
+/**
+ * Creates `standby.signal`, so that PostgreSQL starts as a standby whatever it was before. Only a member that
+ * was chosen for promotion becomes a primary.
+ */
 export function ensureStandbySignal(dataDirectory: string): void {
   const file = join(dataDirectory, "standby.signal");
   if (!existsSync(file)) writeDataFile(file, "");
 }
 
-/** For the only start that is not one of a standby: a primary that has just shut down cleanly, in the same epoch. */
+/**
+ * Removes `standby.signal`. A member's server starts without that file in only one case: a primary that has
+ * just shut down cleanly starts again in the same epoch.
+ */
 export function removeStandbySignal(dataDirectory: string): void {
   rmSync(join(dataDirectory, "standby.signal"), { force: true });
 }
 
-/** True from a start until a promotion is complete, when PostgreSQL removes the file. */
+/**
+ * Checks for `standby.signal`, which exists from a standby's start until PostgreSQL removes it at the end of
+ * a promotion.
+ */
 export function isStandby(dataDirectory: string): boolean {
   return existsSync(join(dataDirectory, "standby.signal"));
 }
 
-/** A backup that somebody wants recovered from an archive: its next start does that. guacamole leaves no such file behind. */
+/**
+ * Checks for `recovery.signal`. That file means that somebody has put a backup here, which the next start
+ * would recover from an archive. guacamole never leaves the file behind.
+ */
 export function isToRecover(dataDirectory: string): boolean {
   return existsSync(join(dataDirectory, "recovery.signal"));
 }
 
-/** The directory, if it has guacamole's marker. A server in any other directory is foreign, whatever its path. */
+/**
+ * Returns the directory's device and inode, or null if the directory lacks guacamole's marker file. A server
+ * that runs in any other directory is foreign, whatever its path.
+ */
 export function ownDirectory(dataDirectory: string): DirectoryId | null {
   const directory = directoryId(dataDirectory);
   return existsSync(join(dataDirectory, MARKER)) ? directory : null;

@@ -1,6 +1,7 @@
 /**
- * The mode of what guacamole writes into a data directory. As in PostgreSQL, the group may read a file if it may read the directory
- * (`initdb --allow-group-access`): a backup by a user of the group fails at the first file that is closed to it.
+ * Creates files and directories in a data directory with the right mode. As in PostgreSQL, the group may read
+ * a file if it may read the directory (`initdb --allow-group-access`). Otherwise a backup that a user of that
+ * group takes would fail at the first unreadable file.
  */
 import { chmodSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -11,9 +12,10 @@ import { fileModeIn, GROUP_READS, OWNER_ONLY } from "./data-conventions.ts";
 const OTHERS_READ = 0o004;
 
 /**
- * Writes durably.
+ * Writes a file in a data directory durably.
  *
- * @param from the file whose contents it gets, or replaces. They may be secret, so the group reads them only if it could before.
+ * @param from the file that the contents come from, or whose contents they replace. The contents may be
+ * secret, so the group may read the new file only if it could read `from`.
  */
 export function writeDataFile(path: string, contents: Contents, from?: string): void {
   const directory = statSync(dirname(path));
@@ -23,15 +25,18 @@ export function writeDataFile(path: string, contents: Contents, from?: string): 
   writeDurably(path, contents, wasOpen ? fileModeIn(directory) : OWNER_ONLY);
 }
 
-/** Creates an empty file, unless there is one. It is not synced. */
+/** Creates an empty file, unless it exists. The file is not synced. */
 export function touchDataFile(path: string): void {
   const mode = fileModeIn(statSync(dirname(path)));
   writeFileSync(path, "", { flag: "a", mode });
-  // Such a file is a signal, which PostgreSQL may have taken already.
+  // The file is a signal file, which PostgreSQL may have removed already.
   if (mode !== OWNER_ONLY) unlessMissingSync(() => chmodSync(path, mode));
 }
 
-/** Creates a directory for data, which the group may read if it may read the directory `like`, whatever the umask is. */
+/**
+ * Creates a directory for data. Whatever the umask is, the group may read the new directory if it may read
+ * the directory `like`.
+ */
 export function makeDataDirectory(path: string, like: string): void {
   const { mode } = statSync(like);
   mkdirSync(path, { mode: 0o700 });

@@ -1,6 +1,9 @@
 /**
- * After a crash PostgreSQL syncs each file of its data, written or not, and so do `pg_rewind` and the start after it. With many files that
- * takes most of a former primary's return. One `syncfs` for each disk writes the same data, and visits no other file.
+ * Decides whether a data directory can be synced with `syncfs`, and syncs it.
+ *
+ * After a crash PostgreSQL syncs every file of its data, whether or not it was written. So do `pg_rewind` and
+ * the start after a rewind. With many files these syncs take most of the time that a former primary needs to
+ * rejoin. One `syncfs` for each file system writes the same data, without visiting the unchanged files.
  *
  * @see SyncDataDirectory in fd.c, and https://www.postgresql.org/docs/current/syncfs.html
  */
@@ -11,30 +14,44 @@ import { mountPointsUnder } from "../disk/mount-point.ts";
 import { type JobProgram, type ProgramResult, runProgram } from "../system/program.ts";
 import { linksOf } from "./tablespaces.ts";
 
-/** Fewer are synced in about half a second, and `syncfs` may take longer: it also waits for what other programs have written to that disk. */
+/**
+ * The number of files from which on `syncfs` is used. Fewer files are synced one by one in about half a
+ * second. `syncfs` may take longer than that, because it also waits for what other programs have written to
+ * the file system.
+ */
 export const MANY_FILES = 5_000;
-/** The magic numbers of ext4 and XFS. On some others, such as those behind FUSE, `syncfs` returns before the data is durable. */
+/**
+ * The magic numbers of ext4 and XFS. On some other file systems, such as those behind FUSE, `syncfs` returns
+ * before the data is durable.
+ */
 const TRUSTED_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342]);
 
-/** The directories for which PostgreSQL calls `syncfs`. */
+/** Returns the directories for which PostgreSQL calls `syncfs`. */
 function syncedPlaces(dataDirectory: string): readonly string[] {
   return [dataDirectory, join(dataDirectory, "pg_wal"), ...linksOf(dataDirectory)];
 }
 
-/** Whether `syncfs` is as safe for this data as a sync of each file, and faster. @throws errors of the file system. */
+/**
+ * Checks whether `syncfs` is as safe for this data as a sync of each file, and faster.
+ * @throws errors of the file system.
+ */
 export async function suitsSyncfs(dataDirectory: string, kernel = release()): Promise<boolean> {
-  // Before Linux 5.8 it does not report a write that has failed.
+  // Before Linux 5.8, `syncfs` does not report failed writes.
   if (kernel.localeCompare("5.8", "en", { numeric: true }) < 0) return false;
   const places = await Promise.all(syncedPlaces(dataDirectory).map((place) => realpath(place)));
   for (const place of places) {
-    // PostgreSQL expects another file system only behind a link, and would leave out one that is mounted inside.
+    // PostgreSQL expects another file system only behind a symbolic link, so it would not sync one that is
+    // mounted inside these directories.
     if (mountPointsUnder(place).some((point) => point !== place)) return false;
     if (!TRUSTED_FILE_SYSTEMS.has((await statfs(place)).type)) return false;
   }
   return hasManyFiles(new Set(places));
 }
 
-/** Makes a data directory durable, with its WAL and its tablespaces. @param isSuited as `suitsSyncfs` says of its present state. */
+/**
+ * Makes a data directory durable, with its WAL and its tablespaces.
+ * @param isSuited the result of `suitsSyncfs` for the directory's current state.
+ */
 export function syncData(
   { binDirectory, dataDirectory }: { readonly binDirectory: string; readonly dataDirectory: string },
   isSuited: boolean,
@@ -47,7 +64,10 @@ export function syncData(
   return runProgram({ command, ...program });
 }
 
-/** The directories that are found join the set, so each is read once. */
+/**
+ * Checks whether the directories and their subdirectories have at least `MANY_FILES` entries. Subdirectories
+ * are added to the set while it is iterated, so each is read once.
+ */
 async function hasManyFiles(directories: Set<string>): Promise<boolean> {
   let files = 0;
   for (const directory of directories) {

@@ -11,21 +11,21 @@ import { quoteSetting } from "./parameters/render-config.ts";
 
 export interface InitdbRun {
   readonly binDirectory: string;
-  /** Missing or empty, which the caller has checked. */
+  /** The data directory to create. The caller has checked that it is missing or empty. */
   readonly dataDirectory: string;
   readonly clusterId: ClusterId;
   readonly options: InitdbOptions;
   readonly program: JobProgram;
 }
 
-/** The directory of an incomplete initdb. */
+/** Returns the temporary directory that holds the new data until initdb is complete. */
 export function initdbWorkDirectory(dataDirectory: string): string {
   return `${dataDirectory}.initdb-tmp`;
 }
 
 /**
- * Creates a new PostgreSQL beside `dataDirectory`, marks it as guacamole's, and renames it when it is complete. So a crash in between
- * leaves nothing that looks like data.
+ * Runs initdb in a directory beside `dataDirectory`, writes guacamole's marker file, and renames the
+ * directory when it is complete. So a crash in between leaves nothing that looks like data.
  */
 export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFailure>> {
   const work = initdbWorkDirectory(run.dataDirectory);
@@ -58,8 +58,9 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
 }
 
 /**
- * The first start is that of a standby, which cannot have lower limits than the control file has from initdb's own run. After a run with
- * next to none, whatever the spec says is in force at once.
+ * Runs a single-user server with minimal limits, so that the control file records them. The first real start
+ * is as a standby, whose limits cannot be lower than those in the control file. Without this run, initdb's
+ * own values would be there, and lower values in the spec could not take effect at the first start.
  */
 function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: string) {
   const limits = [
@@ -76,16 +77,25 @@ function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: st
 }
 
 /**
- * initdb measures the sizes in WAL files, so smaller files would cause more checkpoints; these are its values for 16 MB. Red Hat's packages
- * turn the collector on, which takes PostgreSQL's messages out of `postgresql.log`.
+ * The values that replace initdb's in `postgresql.conf`. initdb computes the WAL sizes as a number of
+ * segments, so smaller segments would cause more checkpoints; the sizes here are initdb's for segments of 16
+ * MB. Red Hat's packages turn the logging collector on, which diverts PostgreSQL's messages from
+ * `postgresql.log`.
  */
 const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector: "off" } as const;
-/** PostgreSQL does not start with a `min_wal_size` of less than two files, so with larger ones initdb's sizes stay. */
+/**
+ * The largest WAL segment size for which the WAL sizes in `DEFAULTS` are used. With larger segments initdb's
+ * sizes stay, because PostgreSQL does not start with a `min_wal_size` of less than two segments.
+ */
 export const SEGMENT_MB_MAX = 32;
 
 const TUNED =
   "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";
 
+/**
+ * Edits the `postgresql.conf` that initdb has written: applies `DEFAULTS`, and appends the parameters that
+ * were suggested for the hardware.
+ */
 function adjustBaseFile(dataDirectory: string, { walSegmentMb = 16, parameters = {} }: InitdbOptions): void {
   const { logging_collector } = DEFAULTS;
   const file = join(dataDirectory, "postgresql.conf");

@@ -1,16 +1,20 @@
+/** Finds the error in PostgreSQL's log that made a server exit. */
 import { GRAVE, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import { withoutQuoted } from "./backup/log-without-keys.ts";
 
-/** Those of clients and of the WAL receiver, which do not end a server. */
+/** Matches the fatal errors of client sessions and of the WAL receiver, which do not make the server exit. */
 const OF_OTHERS = /the database system is|terminating|could not (?:connect|receive|start WAL)/;
-/** Where nothing says whose an error is, only so many of the last messages count. */
+/** How many of the last messages are searched if the log does not show which process wrote each message. */
 const UNNAMED_MAX = 12;
 
-/** The last error that may have ended the server: of the postmaster, or of a process that it names as failed. Absent: there is none. */
+/**
+ * Returns the last fatal error that may have made the server exit. That is an error of the postmaster, or of
+ * a process that the log names as failed. `fatal` is absent if there is no such error.
+ */
 export function fatalIn(log: readonly Message[], postmasterPid: number): { readonly fatal?: string } {
   const failed = [String(postmasterPid), ...log.flatMap(({ text }) => /\(PID (\d+)\)/.exec(text)?.[1] ?? [])];
-  // `log_line_prefix` may lack the process, and `log_min_messages` may hide what the postmaster says.
+  // `log_line_prefix` may lack the process id, and `log_min_messages` may hide the postmaster's messages.
   const hasNames = log.some((each) => each.severity === "LOG" && pidOf(each) !== undefined);
   const theirs = hasNames
     ? log.filter((each) => failed.includes(pidOf(each) ?? ""))

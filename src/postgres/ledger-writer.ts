@@ -1,9 +1,10 @@
 /**
- * A writer for tests: it inserts one row after the other, remembers every acknowledged one, and continues on whichever server accepts
- * writes. No remembered row may ever be lost.
+ * A client for tests and the demo. It inserts one row after the other, remembers every acknowledged row, and
+ * continues on whichever server accepts writes. No acknowledged row may ever be lost.
  *
- * It keeps a connection to every server and asks standbys whether they were promoted, like a client with several hosts. So it measures
- * the silence of the cluster, not the time for new connections.
+ * Like a client with several hosts, the writer stays connected to every server, and asks the standbys whether
+ * they were promoted. So it measures how long the cluster accepts no writes, and not how long new connections
+ * take.
  */
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
@@ -20,9 +21,9 @@ export interface LedgerOptions {
   readonly username: string;
   readonly password: string;
   readonly database: string;
-  /** Parallel writers. */
+  /** The number of writers that insert in parallel. */
   readonly writers: number;
-  /** The pause between two rows of a writer. 0: none. */
+  /** The pause between two inserts of one writer. With 0 there is no pause. */
   readonly pauseMs: number;
   readonly clock: Clock;
 }
@@ -35,7 +36,10 @@ export interface Acknowledged {
 
 type Sql = postgres.Sql;
 
-/** The limit includes a login, which takes seconds on a busy host and would take as long at each new attempt. */
+/**
+ * The time limit for one query. It includes the login, which takes seconds on a busy host, and would take
+ * just as long at each new attempt.
+ */
 const ANSWER_DEADLINE_MS = 5_000;
 const FIND_DEADLINE_MS = 30_000;
 const RETRY_MS = 3;
@@ -51,6 +55,7 @@ export class LedgerWriter {
   #failed = 0;
   #longestInsertMs = 0;
   #running: Promise<unknown> = Promise.resolve();
+  /** The index in `#connections` of the server that was last found to be the primary. */
   #primary = 0;
 
   constructor(options: LedgerOptions) {
@@ -63,12 +68,12 @@ export class LedgerWriter {
     return this.#acknowledged;
   }
 
-  /** Rows with an unknown result: the connection broke before the answer. */
+  /** The number of inserts whose outcome is unknown, as when the connection broke before the answer. */
   get unknownCount(): number {
     return this.#unknown;
   }
 
-  /** Inserts that got an error of any kind. */
+  /** The number of inserts that failed with an error of any kind. */
   get errorCount(): number {
     return this.#failed;
   }
@@ -98,11 +103,12 @@ export class LedgerWriter {
     await Promise.all(this.#connections.map(({ sql }) => sql.end({ timeout: 0 })));
   }
 
-  /** The acknowledged rows that are missing on the present primary. There must be none. */
+  /** Returns the acknowledged rows that are missing on the current primary. There must be none. */
   async missing(): Promise<readonly number[]> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + FIND_DEADLINE_MS;
-    // Taken before the rows are read: later acknowledged rows may not be among them.
+    // The list is copied before the table is read, because rows that are acknowledged later may be missing
+    // from that read.
     const acknowledged = this.#acknowledged.map(({ row }) => row);
     for (;;) {
       const { server } = await this.#findPrimary();
@@ -110,14 +116,16 @@ export class LedgerWriter {
         const stored = await this.#rowsOn(server);
         return acknowledged.filter((row) => !stored.has(row));
       } catch (error) {
-        // For some seconds a load balancer may still lead to the old primary.
+        // The read is retried, because a load balancer may route to the old primary for some seconds.
         if (clock.nowMs() >= deadlineMs) throw error;
         await clock.sleep(RECONNECT_MS);
       }
     }
   }
 
-  /** Over a connection of its own: writers drop theirs when it is slow. */
+  /**
+   * Reads all rows over a separate connection, because the writers drop a shared connection when it is slow.
+   */
   async #rowsOn(server: LedgerServer): Promise<ReadonlySet<number>> {
     const own = connect(this.#options, server);
     try {
@@ -130,7 +138,7 @@ export class LedgerWriter {
     }
   }
 
-  /** The longest time between two acknowledgements in a period, of all writers together. */
+  /** Returns the longest time within a period during which no writer had a commit acknowledged. */
   longestSilenceMs(fromMs: number, toMs: number): number {
     const times = this.#acknowledged.map(({ atMs }) => atMs).filter((atMs) => atMs >= fromMs && atMs <= toMs);
     const edges = [...times, toMs];
@@ -163,7 +171,8 @@ export class LedgerWriter {
       return true;
     } catch (error) {
       this.#failed += 1;
-      // Read-only: certainly not written. After any other error it is unknown.
+      // After a read-only error the row was certainly not written. After any other error the outcome is
+      // unknown.
       if (isReadOnly(error)) return false;
       this.#unknown += 1;
       this.#renew(index, sql);
@@ -185,7 +194,10 @@ export class LedgerWriter {
     return connection;
   }
 
-  /** Asks every server independently, so that one that hangs does not delay the others. Null: given up. */
+  /**
+   * Polls the servers until one is a primary, and returns its index. Each server is polled independently, so
+   * that one that hangs does not delay the others. Returns null if `isGivenUp` returns true first.
+   */
   async #firstPrimary(isGivenUp: () => boolean): Promise<number | null> {
     let isFound = false;
     const searches = this.#connections.map(async (_, index) => {
@@ -215,27 +227,30 @@ export class LedgerWriter {
       const [row] = await within(asked, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "role" });
       return row?.standby === false ? "primary" : "standby";
     } catch {
-      // It does not answer, so it is asked again over another connection.
+      // The server does not answer, so the next query uses a new connection.
       this.#renew(index, sql);
       return "silent";
     }
   }
 
   /**
-   * The driver keeps queries of a broken connection and repeats them for seconds before any new one. So a failed connection is dropped,
-   * unless another writer has done that.
+   * Replaces a failed connection, unless another writer has done so already. The driver would keep the
+   * queries of a broken connection, and retry them for seconds before it runs a new one.
    */
   #renew(index: number, failed: Sql): void {
     const connection = this.#connections[index];
     if (connection === undefined || connection.sql !== failed) return;
     connection.sql = connect(this.#options, connection.server);
     failed.end({ timeout: 0 }).catch(() => {
-      // The connection was dropped, and its result does not matter.
+      // The connection was discarded, so an error in closing it does not matter.
     });
   }
 }
 
-/** Creates the role and the database of a ledger writer, over the primary's Unix socket as its superuser. */
+/**
+ * Creates the role and the database for a ledger writer. It connects to the primary's Unix socket as the
+ * superuser.
+ */
 export async function createLedgerDatabase(place: {
   readonly socketDirectory: string;
   readonly port: number;
@@ -252,7 +267,8 @@ export async function createLedgerDatabase(place: {
   try {
     const name = sql(place.username);
     await sql`create role ${name} login`;
-    // A utility statement has no parameters. This process has created the password, which needs no quoting.
+    // A utility statement cannot take parameters. The password needs no quoting, because this process has
+    // generated it.
     await sql.unsafe(`alter role "${place.username}" password '${place.password}'`);
     await sql`create database ${name} owner ${name}`;
   } finally {
@@ -272,7 +288,7 @@ function connect(options: LedgerOptions, server: LedgerServer): Sql {
     password: options.password,
     database: options.database,
     max: options.writers,
-    // Clients on other hosts need it.
+    // Clients on other hosts need TLS.
     ssl: "prefer",
     connect_timeout: ANSWER_DEADLINE_MS / 1_000,
     backoff: () => 0.01,

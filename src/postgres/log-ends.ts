@@ -1,4 +1,4 @@
-/** Reads the ends of log files. */
+/** Reads the tails of log files, and finds the files of PostgreSQL's logging collector. */
 import { constants } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -7,18 +7,23 @@ import { type LogFormat, type Message, messagesIn } from "../cluster/monitoring/
 const LIST_BYTES_MAX = 8_192;
 
 export interface LogEnd {
-  /** Whole lines. */
+  /** The last lines of the log. A first line that would be cut off is omitted. */
   readonly text: string;
-  /** There are earlier lines. */
+  /** True if the log has earlier lines than those in `text`. */
   readonly isCut: boolean;
 }
 
-/** The last bytes of a log that consists of these files, the newest first. Null: none of them exists. */
+/**
+ * Reads at most the last `bytesMax` bytes of a log that is spread over several files. Returns null if none of
+ * the files exists.
+ * @param paths the log's files, with the newest first.
+ */
 export async function readLogEnd(paths: readonly string[], bytesMax: number): Promise<LogEnd | null> {
   const texts: string[] = [];
   let left = bytesMax;
   for (const path of paths) {
-    // A member may run as root, and PostgreSQL's user can put a link or a pipe here.
+    // The member may run as root, and PostgreSQL's system user could put a symbolic link or a named pipe at
+    // this path.
     const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
       nullIfAbsent,
     );
@@ -38,12 +43,15 @@ export async function readLogEnd(paths: readonly string[], bytesMax: number): Pr
   return texts.length === 0 ? null : { text: texts.join(""), isCut: false };
 }
 
-/** The text without its first line, which may lack its beginning. */
+/** Returns the text without its first line, whose beginning may be cut off. */
 export function fromNextLine(text: string): string {
   return text.replace(/^[^\n]*\n?/, "");
 }
 
-/** The file that PostgreSQL's logging collector writes, and those that it wrote before: their names differ in the time. The newest first. */
+/**
+ * Returns the logging collector's current file and its earlier files, with the newest first. Their names
+ * differ only in the date and time.
+ */
 export async function collectorFiles(current: string): Promise<readonly string[]> {
   const shapeOf = (name: string) => name.replace(/\d+|Mon|Tue|Wed|Thu|Fri|Sat|Sun/g, "0");
   const directory = dirname(current);
@@ -57,7 +65,10 @@ export async function collectorFiles(current: string): Promise<readonly string[]
   return files.toSorted((a, b) => b.atMs - a.atMs).map(({ path }) => path);
 }
 
-/** The files that the logging collector writes now: plain text first, JSON last. None: it does not run. */
+/**
+ * Returns the files that the logging collector currently writes, with plain text first and JSON last. The
+ * list is empty if the collector does not run.
+ */
 export async function collectedLogs(
   dataDirectory: string,
 ): Promise<readonly { readonly format: LogFormat; readonly path: string }[]> {
@@ -70,14 +81,15 @@ export async function collectedLogs(
   );
 }
 
-/** The last messages that the logging collector has of the server that started last. */
+/** Returns the last messages that the logging collector has written for the most recently started server. */
 export async function collectedMessages(
   dataDirectory: string,
   bytesMax: number,
 ): Promise<readonly Message[]> {
   const [file] = await collectedLogs(dataDirectory);
   const log = file ? messagesIn((await readLogEnd([file.path], bytesMax))?.text ?? "", file.format) : [];
-  // The file may have earlier runs. Each begins with the server's version, which is not translated.
+  // The file may contain earlier runs of the server. Each run starts with the line that gives the server's
+  // version, which is never translated.
   return log.slice(log.findLastIndex(({ text }) => text.includes(", compiled by ")) + 1);
 }
 

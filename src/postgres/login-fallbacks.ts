@@ -1,6 +1,6 @@
 /**
- * How a member logs in to its own PostgreSQL, whatever people do to roles and databases: the logins in their order, the one in use, and
- * why those before it are refused.
+ * Lets a member log in to its local PostgreSQL, whatever users have done to roles and databases. The member
+ * tries a fixed list of logins in order, and remembers which one works and why the earlier ones were refused.
  */
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
@@ -16,12 +16,13 @@ export interface Login {
   readonly user: string;
   readonly database: string;
   /**
-   * Over a connection of the replication protocol, which takes SQL, too. It needs none of the connections that others can take up, and
-   * loads no library for sessions.
+   * Set if the login uses a replication connection, which also accepts SQL. A WAL sender needs none of the
+   * ordinary connection slots, which other clients can use up, and loads no session libraries.
    */
   readonly isWalSender?: true;
 }
 
+/** The logins to try, with the preferred one first. */
 const LOGINS: readonly Login[] = [
   { user: SUPERUSER, database: "postgres" },
   { user: SUPERUSER, database: "template1" },
@@ -30,17 +31,26 @@ const LOGINS: readonly Login[] = [
   { user: REPLICATION_ROLE, database: "template1", isWalSender: true },
 ];
 
-/** Each login that is refused is a line in PostgreSQL's log: the first ones are tried again this often while a later one works. */
+/**
+ * How often the preferred logins are retried while a later one works. The interval is long, because each
+ * refused login adds a line to PostgreSQL's log.
+ */
 const FIRST_AGAIN_MS = 60_000;
-/** The same if the refusal is not about our login: that is a warning, which has to end soon after its cause. */
+/**
+ * The retry interval if the refusal affects other clients too. Such a refusal raises a warning, which has to
+ * clear soon after its cause is gone.
+ */
 const TROUBLE_AGAIN_MS = 2_000;
-/** While none works: doubled each time. */
+/** The first pause before a retry while no login works. It doubles after each failure. */
 const NONE_AGAIN_MS = 500;
 const NONE_AGAIN_MS_MAX = 15_000;
 
-/** It cannot take connections now. */
+/** The error codes that mean that the server cannot accept connections at the moment. */
 export const NOT_ACCEPTING: ReadonlySet<string> = new Set(["ENOENT", "ECONNREFUSED", "57P03"]);
-/** A connection that ended under us: the next one tells how the server is. */
+/**
+ * The error codes of an established connection that was closed. Only a new connection shows what state the
+ * server is in.
+ */
 export const STALE: ReadonlySet<string> = new Set([
   "57P01",
   "57P02",
@@ -51,23 +61,25 @@ export const STALE: ReadonlySet<string> = new Set([
   "EPIPE",
 ]);
 
-/** PostgreSQL answers, and refuses every login of the member. */
+/** Thrown if PostgreSQL answers, but refuses every login of the member. */
 export class AllLoginsRefused extends Error {
   override readonly name = "AllLoginsRefused";
 }
 
-/** The login works, but its role may not see the queried values. */
+/** Thrown if the login works, but its role may not see the queried values. */
 export class LacksPrivilege extends Error {
   override readonly name = "LacksPrivilege";
 }
 
+/** Chooses the first of `LOGINS` that PostgreSQL accepts, and remembers why the earlier ones were refused. */
 export class LoginFallbacks {
   readonly #clock: Clock;
-  /** The index of the login that worked last. */
+  /** The index in `LOGINS` of the login that worked last. */
   #current = 0;
-  /** PostgreSQL's error for each refused login. */
+  /** PostgreSQL's error for each refused login. `refusal` is null if the error concerns only that login. */
   readonly #refusals = new Map<Login, { readonly why: string; readonly refusal: Refusal | null }>();
   #triedFirstAtMs = Number.NEGATIVE_INFINITY;
+  /** Set while every login is refused. Until `untilMs`, the error is thrown again without a new attempt. */
   #allRefused: {
     readonly error: AllLoginsRefused;
     readonly untilMs: number;
@@ -78,13 +90,16 @@ export class LoginFallbacks {
     this.#clock = clock;
   }
 
-  /** Where the superuser gets in, as far as that is known. */
+  /** The database in which the superuser can log in, as far as is known. */
   get database(): string {
     const login = LOGINS[this.#current];
     return login?.user === SUPERUSER ? login.database : "postgres";
   }
 
-  /** Null: the superuser gets in, or others do not either. */
+  /**
+   * Why the superuser cannot log in, with the remedy. Null if the superuser can log in, or if other clients
+   * are refused as well.
+   */
   get problem(): EntryProblem | null {
     const isSuperuser = this.#allRefused === null && LOGINS[this.#current]?.user === SUPERUSER;
     const [first] = this.#refusals.values();
@@ -92,14 +107,20 @@ export class LoginFallbacks {
     return { why: first.why, remedy: remedyFor(first.why) };
   }
 
-  /** A refusal that other clients get, too. A fault counts only if no login works: it may be of one database. Null: none. */
+  /**
+   * A refusal that affects other clients too, or null if there is none. A `fault` is reported only if no
+   * login works, because it may be limited to one database.
+   */
   get refusal(): Refusal | null {
     const refusals = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);
     const of = (cause: Refusal["cause"]) => refusals.find((each) => each.cause === cause);
     return of("memory") ?? (this.#allRefused === null ? null : of("fault")) ?? of("full") ?? null;
   }
 
-  /** Another server runs now: the refusals of the previous one no longer count. */
+  /**
+   * Forgets the previous server's refusals if they affected other clients too. Call it when another server
+   * process has started.
+   */
   noteNewServer(): void {
     if (this.refusal === null) return;
     this.#refusals.clear();
@@ -107,22 +128,25 @@ export class LoginFallbacks {
     this.#allRefused = null;
   }
 
-  /** The database `postgres` is about to be dropped, and a login there would wait for the end of that. */
+  /**
+   * Skips the first login for a while. Call it when the database `postgres` is about to be dropped, because a
+   * login there would block until the drop has finished.
+   */
   avoidFirst(): void {
     this.#current ||= 1;
     this.#triedFirstAtMs = this.#clock.nowMs();
   }
 
-  /** Whether there is a better login by now than this one. */
+  /** Checks whether a login that is preferred over `login` is known to work. */
   isBetterThan(login: Login): boolean {
     return this.#allRefused === null && this.#current < LOGINS.indexOf(login);
   }
 
   /**
-   * Uses the first login with which `enter` succeeds.
+   * Calls `enter` with one login after the other, and returns the first successful result.
    *
    * @param enter rejects with PostgreSQL's error, if there is one.
-   * @throws {AllLoginsRefused} where PostgreSQL refuses every login; whatever else `enter` rejects with.
+   * @throws {AllLoginsRefused} if PostgreSQL refuses every login. Any other error of `enter` is passed on.
    */
   async take<T>(enter: (login: Login) => Promise<T>, needsSuperuser = false): Promise<T> {
     const nowMs = this.#clock.nowMs();
@@ -166,20 +190,26 @@ export class LoginFallbacks {
   }
 }
 
-/** The server runs, and refuses this login. */
+/** Checks whether the error means that the server is running, and refuses this login. */
 function isRefusal(error: unknown): error is Error {
   if (error instanceof LacksPrivilege) return true;
   if (isLockTimeout(error)) return false;
   return error instanceof postgres.PostgresError && !NOT_ACCEPTING.has(error.code) && !STALE.has(error.code);
 }
 
-/** A superuser that was made an ordinary role fails first on a setting of its session. */
+/**
+ * Returns the message for a refused login. A superuser that was demoted to an ordinary role first fails on
+ * one of its session's settings, so a permission error is reworded.
+ */
 function whyRefused({ user }: Login, error: Error): string {
   const isDenied = error instanceof LacksPrivilege || ("code" in error && error.code === "42501");
   return user === SUPERUSER && isDenied ? `role "${user}" is not a superuser` : error.message;
 }
 
-/** By PostgreSQL's message, if that is in English; the last remedy holds in any language. */
+/**
+ * Chooses the remedy by PostgreSQL's message, which works only if that is in English. The last remedy applies
+ * in any language.
+ */
 function remedyFor(why: string): string {
   if (/is not permitted to log in/.test(why)) return `ALTER ROLE ${SUPERUSER} LOGIN`;
   if (/is not a superuser/.test(why)) return `ALTER ROLE ${SUPERUSER} SUPERUSER`;

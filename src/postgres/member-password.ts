@@ -1,4 +1,7 @@
-/** The password of the members' role, which servers with the owner's certificate or CAs ask for (`roadmap/0012-certificates.md`). */
+/**
+ * Derives the passwords of the members' replication role and of the poolers' role. A server that uses the
+ * user's own certificate or CAs asks members for the password (`roadmap/0012-certificates.md`).
+ */
 import { createHmac } from "node:crypto";
 import { SCRAM_SALT_BYTES, saltOf, scramVerifier } from "../base/scram.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
@@ -6,7 +9,10 @@ import { POOLER_ROLE } from "../cluster/pooler/pooler-access.ts";
 import { passwordOnSource, sharedSecretOf } from "../cluster/site/member-login.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
-/** The password of `REPLICATION_ROLE`. Where the role is shared with another cluster, no removal and no new CA changes it. */
+/**
+ * Returns the password of `REPLICATION_ROLE`. If the role is shared with another cluster, neither the removal
+ * of a member nor a new CA changes the password.
+ */
 export function memberPasswordOf(
   state: Pick<ClusterState, "authority" | "clusterId" | "removed" | "featureLevel" | "link" | "following">,
 ): string {
@@ -18,8 +24,10 @@ export function memberPasswordOf(
 }
 
 /**
- * Every member computes it from the cluster state. It changes with the CA, so it outlives no stolen key. It also changes when a member is
- * removed or left behind: a rule that asks for a password cannot ask for the name in a certificate too.
+ * Derives a role's password from the cluster state, so that every member computes the same one. The password
+ * changes with the CA, so a stolen CA key does not reveal it after a rotation. It also changes when a member
+ * is removed, or is left out of a recovered cluster, because a `pg_hba.conf` rule that asks for a password
+ * cannot also check the name in the member's certificate.
  */
 function ownPasswordOf(
   { authority, clusterId, removed }: Pick<ClusterState, "authority" | "clusterId" | "removed">,
@@ -30,8 +38,9 @@ function ownPasswordOf(
 }
 
 /**
- * Linked sites share the role with their data, so they need the same password. Each still asks for a certificate of its own CA in that
- * role's name, so the poolers of one do not get into the other.
+ * Returns the password of `POOLER_ROLE`. Linked sites share the role because they share their data, so they
+ * need the same password. Each site still requires a certificate of its own CA in that role's name, so one
+ * site's poolers cannot log in to the other site.
  */
 export function poolerPasswordOf(
   state: Pick<ClusterState, "authority" | "clusterId" | "removed" | "link">,
@@ -44,29 +53,41 @@ function linkPasswordOf(secret: string, role: string): string {
   return createHmac("sha256", secret).update(`password of ${role}`).digest("hex");
 }
 
-/** The same text on every member, so that a new primary sees that its role has the right one. */
+/**
+ * Returns the SCRAM verifier of the password. The salt is derived from the password, so that every member
+ * computes the same verifier, and a new primary can see that its role has the right one.
+ */
 export function memberVerifierOf(password: string): Promise<string> {
   const salt = createHmac("sha256", password).update("salt").digest().subarray(0, SCRAM_SALT_BYTES);
   return scramVerifier(password, salt);
 }
 
-/** Whether a server with this verifier takes the password. */
+/** Checks whether a server that stores this SCRAM verifier accepts the password. */
 export async function isVerifierOf(password: string, verifier: string | null): Promise<boolean> {
   const made = verifier === null ? null : saltOf(verifier);
   return made !== null && (await scramVerifier(password, made.salt, made.iterations)) === verifier;
 }
 
-/** One row. Null: the role has no password that is valid. */
+/**
+ * Returns one row with the SCRAM verifier of the replication role. The verifier is null if the role has no
+ * valid password.
+ */
 export const VERIFIER_QUERY = `
   SELECT (SELECT rolpassword FROM pg_authid
     WHERE rolname = '${REPLICATION_ROLE}' AND coalesce(rolvaliduntil, 'infinity') > now()) AS verifier`;
 
-/** A row if the role exists, and has another verifier than $1, or one that expires. */
+/**
+ * Returns a row if the replication role exists, and either its verifier differs from `$1` or its password has
+ * an expiry date.
+ */
 export const OTHER_PASSWORD_QUERY = `
   SELECT FROM pg_authid WHERE rolname = '${REPLICATION_ROLE}'
     AND (rolpassword IS DISTINCT FROM $1 OR rolvaliduntil <> 'infinity')`;
 
-/** In a transaction. Local commit: the standbys may need it to log in. */
+/**
+ * Returns the statements that set the replication role's password. They must run in one transaction. The
+ * commit does not wait for standbys, because they may need the password to log in.
+ */
 export function passwordStatements(verifier: string): readonly string[] {
   return [
     "SET LOCAL synchronous_commit = local",

@@ -1,4 +1,4 @@
-/** The sessions that guacamole opens in the PostgreSQL of its own host. */
+/** Opens guacamole's SQL sessions to the PostgreSQL on the same host. */
 
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
@@ -13,44 +13,54 @@ export interface SessionPlace {
   readonly database: string;
 }
 
-/** Where the superuser gets in, and which settings that server takes. */
+/**
+ * What is needed to open a superuser session: a database in which the superuser can log in, and the major
+ * version, which determines the settings that the server accepts.
+ */
 export interface SuperuserHome {
   readonly database: string;
-  /** Null: not known. */
+  /** The server's major version, or null if it is not known. */
   readonly major: number | null;
-  /** Logins wait for a lock on a catalog. Absent: they are not known to. */
+  /** Set if logins are known to be blocked by a lock on a system catalog. */
   readonly isLocked?: true;
 }
 
-/** A login that waits for a lock keeps its connection, also when it is given up. @throws {Error} while one would. */
+/**
+ * Prevents a login that would block on a catalog lock. Such a login occupies a connection even after the
+ * client has given up.
+ * @throws {Error} while logins are blocked.
+ */
 export function requireEntry({ isLocked }: SuperuserHome): void {
   if (isLocked === true) throw new Error("new connections are blocked by a lock on a system catalog");
 }
 
 /**
- * Whether a session may stand in a database without being in anybody's way. A new database is a copy of `template1`, for which
- * PostgreSQL waits until nobody is in there.
+ * Checks whether a session may stay open in the database without blocking anybody. A session in `template1`
+ * may not, because `CREATE DATABASE` copies that database and waits until it has no sessions.
  */
 export function mayStand(database: string): boolean {
   return database === "postgres";
 }
 
 export interface SessionOptions {
-  /** On top of what each session of ours has. */
+  /** Settings in addition to those that every session of guacamole has. */
   readonly settings?: Readonly<Record<string, string>>;
   readonly connections?: number;
-  /** In seconds; 0: it stays open. */
+  /** The seconds after which an idle connection is closed. With 0 it stays open. */
   readonly idleTimeout: number;
-  /** The login may take any time. Absent: some seconds. */
+  /** If set, the login has no timeout. Otherwise it may take 5 seconds. */
   readonly isPatient?: true;
-  /** Told when the server says it, which is before anything of a session's own runs. */
+  /**
+   * Called with the major version when the server reports it, which is before anything that is specific to
+   * the session runs.
+   */
   readonly onMajor?: (major: number) => void;
 }
 
-/** `application_name` of all of them. */
+/** The `application_name` of guacamole's sessions. */
 export const OWN_NAME = "guacamole";
 
-/** Opens nothing before the first query. */
+/** Creates a session, which does not connect until its first query. */
 export function openSession(place: SessionPlace, options: SessionOptions): postgres.Sql {
   const { socketDirectory, port, user, database } = place;
   return postgres({
@@ -62,7 +72,7 @@ export function openSession(place: SessionPlace, options: SessionOptions): postg
     idle_timeout: options.idleTimeout,
     max_lifetime: null,
     connect_timeout: options.isPatient === true ? 0 : 5,
-    // We try again ourselves, when there is a reason to: the driver shall not sit and wait.
+    // The callers retry when there is a reason to, so the driver must not wait before it reconnects.
     backoff: () => 0,
     fetch_types: false,
     onnotice: () => undefined,
@@ -77,12 +87,18 @@ export interface SuperuserServer extends Pick<SessionPlace, "socketDirectory" | 
   readonly clock: Clock;
 }
 
-/** For whoever opens sessions again and again, while the home may change. */
+/**
+ * For callers that open sessions repeatedly. `home` is a function because its result may change between two
+ * sessions.
+ */
 export interface SuperuserAccess extends SuperuserServer {
   readonly home: () => SuperuserHome;
 }
 
-/** With `superuserSession`, and `settings` on top of that. @throws {Error} as `requireEntry`. */
+/**
+ * Opens a superuser session with the settings of `superuserSession`, overridden by `options.settings`.
+ * @throws {Error} while logins are blocked (see `requireEntry`).
+ */
 export function openAsSuperuser(
   server: Omit<SuperuserServer, "clock">,
   home: SuperuserHome,
@@ -93,7 +109,10 @@ export function openAsSuperuser(
   return openSession({ ...server, user: SUPERUSER, database: home.database }, { ...options, settings });
 }
 
-/** @returns a function that runs one query in a session of its own. All its calls share the deadline. */
+/**
+ * Returns a function that runs one query as the superuser, each time in a new session. All its calls share
+ * one deadline.
+ */
 export function queriesWithin(
   server: SuperuserServer,
   home: SuperuserHome,

@@ -1,3 +1,7 @@
+/**
+ * The SQL with which a member probes and maintains its local PostgreSQL (`probe.ts`), and the types of the
+ * resulting rows.
+ */
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
 import { DONE_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
@@ -5,35 +9,50 @@ import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
 import { OWN_NAME } from "./own-session.ts";
 import { STOP_SETTING } from "./replication/stop-setting.ts";
 
-/** More are not told: one is enough to look. */
+/**
+ * The most roles and databases that are reported for lowering `synchronous_commit`. One is enough to make an
+ * operator investigate.
+ */
 const UNGUARDED_MAX = 10;
 
-/** Of a row of `pg_stat_activity`: it is the process that replays WAL, and it waits for a session to end. `BufferCleanup`: since 19. */
+/**
+ * A condition on a row of `pg_stat_activity`: the process is the startup process, and its WAL replay is
+ * waiting for a session to end. The wait event `BufferCleanup` exists since PostgreSQL 19.
+ */
 const IS_HELD_UP = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
-/** A condition on a row of `pg_stat_activity`. It spares the member a reading of all locks while nobody drops a database. */
+/**
+ * A condition on a row of `pg_stat_activity`: the session is running `DROP DATABASE`. It saves the member
+ * from reading all locks while nobody drops a database.
+ */
 export const IS_DROPPING_DATABASE = "state = 'active' AND query ~* '^[[:space:]]*drop[[:space:]]+database'";
 
-/** Ends the member's other idle sessions in this session's database. They have no `state`, since they switch `track_activities` off. */
+/**
+ * Terminates the member's other idle sessions in the current database. They are recognized by their wait
+ * event, because they turn `track_activities` off, and so do not report whether they are idle in `state`.
+ */
 export const LEAVE_DATABASE_QUERY = `
   SELECT pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE datname = current_database() AND usename = current_user AND application_name = '${OWN_NAME}' AND wait_event = 'ClientRead'`;
 
 /**
- * All that is asked of a server, in one statement and one round trip. Functions that fail in the other role stand behind
- * a CASE on `pg_is_in_recovery()`.
+ * Builds the probe query, which reads a server's whole status in one statement and one round trip. Functions
+ * that fail on a primary or on a standby are guarded by a CASE on `pg_is_in_recovery()`.
  *
- * The timeline of a standby: while it receives, that of its walreceiver. Otherwise the newest of three witnesses: the
- * control file's two lag behind until the next restart point or flush, so the names of the WAL files on disk, which
- * were received on that timeline, are asked as well.
+ * A standby's timeline is that of its WAL receiver while it receives WAL. Otherwise it is the newest of
+ * three: the two timelines in the control file, and the newest timeline in the names of the WAL files. The
+ * file names are needed because the control file lags behind until the next restartpoint or flush.
  *
- * A walreceiver shows no row in `pg_stat_wal_receiver` before it is connected, but it is there, and may be about to
- * acknowledge: `pg_stat_activity` tells.
+ * A WAL receiver has no row in `pg_stat_wal_receiver` until it is connected, but it may be about to
+ * acknowledge WAL. So its existence is read from `pg_stat_activity`.
  *
- * A standby takes connections as soon as its data files are consistent, which may be long before it has replayed the WAL that it has;
- * until then no function tells where that ends. It has once it has asked for more: from an upstream (a received position is there), or in
- * vain (it waits to try again). That is asked before the positions are read, so that they are no older than the answer.
+ * A standby accepts connections as soon as its data files are consistent, which may be long before it has
+ * replayed its local WAL. Until then no function shows where that WAL ends. The standby has replayed all of
+ * it once it has asked for more: then it has a receive LSN from an upstream, or it is waiting to ask again.
+ * This is checked before the LSNs are read, so that they are at least as recent as the result of the check.
+ *
+ * @param walNames an SQL table expression that lists the files of `pg_wal` in the column `name`.
  */
 const lookQuery = (walNames: string): string => `
   WITH receiver AS MATERIALIZED (
@@ -156,20 +175,31 @@ const lookQuery = (walNames: string): string => `
     END AS is_provisioned
   FROM recovery`;
 
-/** There may be tens of thousands of WAL files, and `pg_ls_waldir()` asks the file system about each. */
+/**
+ * The probe query for the superuser. It lists the WAL files with `pg_ls_dir`, because `pg_ls_waldir()` calls
+ * `stat` for each file, and there may be tens of thousands.
+ */
 export const LOOK_QUERY = lookQuery("pg_ls_dir('pg_wal') AS name");
 
-/** For the members' role: `pg_monitor` holds in every database, and does not include `pg_ls_dir`. */
+/**
+ * The probe query for the replication role. It relies on `pg_monitor`, which applies in every database, but
+ * does not allow `pg_ls_dir`.
+ */
 export const MONITOR_LOOK_QUERY = lookQuery("pg_ls_waldir()");
 
 const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `recovery_target${end}`);
 
 /**
- * Ends what holds up replay, with a row for each session and a null for a pause. Who holds a lock is known. For anything else replay waits
- * for snapshots that are older than what it applies, so the oldest are among them; for a tablespace it waits for transactions without one,
- * too. A replay that waits already does not read how long it may (`max_standby_streaming_delay`).
+ * Removes whatever blocks a standby's WAL replay. It returns a row for each terminated session, and a null if
+ * it has resumed a paused replay.
  *
- * A delayed standby stays paused. So does a server with a recovery target: there PostgreSQL takes the end of the pause as the order to promote.
+ * If replay waits for a lock, the lock's holders are terminated. Otherwise replay waits for snapshots that
+ * are older than the change that it applies, so the sessions with the oldest snapshot are among the blockers.
+ * For a tablespace, replay also waits for transactions without a snapshot. Lowering
+ * `max_standby_streaming_delay` would not help, because a replay that is already waiting does not re-read it.
+ *
+ * A delayed standby stays paused. So does a server with a recovery target, because PostgreSQL would take the
+ * end of that pause as the order to promote.
  */
 export const FREE_REPLAY_QUERY = `
   WITH replay AS MATERIALIZED (
@@ -202,16 +232,18 @@ export const FREE_REPLAY_QUERY = `
   UNION ALL SELECT NULL FROM resumed`;
 
 /**
- * Ends the sessions of clients that must find another primary, once the last reload has made this one read-only. Those are the ones that
- * were there before, and have been in use since. A session that listens for notifications or holds an advisory lock is in use without a
- * statement. PostgreSQL does not show who listens, so after a minute the idle ones go, too. A later session knows that it only reads, and is
- * ended only if it commits all the same.
+ * Terminates the sessions of clients that must find another primary, after the last reload has made this
+ * primary read-only. These are the sessions that started before the reload and have been in use since. A
+ * session that listens for notifications or holds an advisory lock is in use even without a statement.
+ * PostgreSQL does not show who listens, so after a minute the idle sessions are terminated too. A session
+ * that started after the reload knows that it is read-only, and is terminated only if it commits anyway.
  *
- * Sessions whose commits wait for a standby are returned instead, unless `$1` is true. But none is spared where three quarters of a limit
- * on connections are taken, because libpq tries no other host after "too many connections". The idle ones go first then.
+ * Unless `$1` is true, sessions whose commits wait for a standby are spared, and their process ids are
+ * returned. But they are not spared once three quarters of a connection limit are in use, because libpq tries
+ * no other host after "too many connections". In that case the idle sessions are terminated first.
  *
- * Whoever looks after this host stays: the superuser and members on its Unix socket, and break-glass access. So do standbys, which are no
- * `client backend`.
+ * The sessions that administer this host are never terminated: the superuser and the replication role on the
+ * Unix socket, and break-glass access. Neither are standbys, which are not a `client backend`.
  */
 export const END_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
@@ -234,12 +266,16 @@ export const END_CLIENTS_QUERY = `
       THEN pg_terminate_backend(pid) IS NULL
   END`;
 
-/** Those that began with the certificates of members with these common names, or these WAL senders. */
+/**
+ * Selects sessions: either by the common names of the members' certificates with which they logged in, or by
+ * the process ids of WAL senders.
+ */
 export type Sessions = readonly string[] | { readonly senderPids: readonly number[] };
 
 /**
- * Ends these sessions. A common name is first in `client_dn`, of which PostgreSQL keeps 63
- * characters: more than it has. Without parameters, so that a replication connection takes it, too.
+ * Returns the query that terminates the selected sessions. The common name comes first in `client_dn`, and is
+ * shorter than the 63 characters that PostgreSQL keeps of that column. The query has no parameters, so that a
+ * replication connection accepts it too.
  */
 export function endSessionsQuery(whom: Sessions): string {
   if ("senderPids" in whom)
@@ -249,9 +285,10 @@ export function endSessionsQuery(whom: Sessions): string {
 }
 
 /**
- * What members need of each other's servers: a role that may replicate, and may read files as `pg_rewind` does; and of their own, where
- * the superuser is kept out: one that sees what a look asks for. Local commit: this must not wait for standbys that cannot log in
- * before it is done.
+ * The statements that create the replication role and grant its privileges. On other members' servers the
+ * role must replicate, and read files as `pg_rewind` does. On the member's own server it must see everything
+ * that the probe query reads, in case the superuser cannot log in. The commit is local: it must not wait for
+ * standbys, which cannot log in until it is done.
  */
 export const PROVISION_STATEMENTS: readonly string[] = [
   "SET LOCAL synchronous_commit = local",
@@ -270,8 +307,9 @@ export const PROVISION_STATEMENTS: readonly string[] = [
 ];
 
 /**
- * A little WAL, flushed to this server's disk before the answer: a message for nobody. It waits for no standby (what waits for
- * those is told apart).
+ * The statements of the test write. They emit an empty logical message, whose WAL is flushed to this server's
+ * disk before the answer. The commit waits for no standby, because commits that wait for standbys are
+ * detected separately.
  *
  * @see https://www.postgresql.org/docs/current/functions-admin.html (`pg_logical_emit_message`)
  */
@@ -280,7 +318,10 @@ export const WRITE_STATEMENTS = {
   write: "SELECT pg_logical_emit_message(true, 'guacamole', '')",
 } as const;
 
-/** What a new session says first. Since which major the logging of connections is a list of its steps, empty for none: 18. */
+/**
+ * The first query of a connection check's session. Since PostgreSQL 18, `log_connections` is a list of the
+ * connection steps to log, which is empty if none is logged.
+ */
 export const CHECK_QUERY = `
   SELECT
     pg_has_role('pg_read_all_stats', 'usage') AS sees_all,
@@ -289,14 +330,20 @@ export const CHECK_QUERY = `
 
 /** One row of `CHECK_QUERY`. */
 export interface CheckRow {
+  /** Whether the role has the privileges of `pg_read_all_stats`. */
   readonly sees_all: boolean;
-  /** Empty on a standby. */
+  /** The primary's WAL flush LSN. Empty on a standby. */
   readonly lsn: string;
+  /** Whether the server logs connections or disconnections. */
   readonly is_logged: boolean;
 }
 
 /** One row of `LOOK_QUERY`. */
 export interface ProbeRow {
+  /**
+   * Whether the role has the privileges of `pg_read_all_stats`. Without them, PostgreSQL shows empty rows and
+   * no error.
+   */
   readonly sees_all: boolean;
   readonly is_standby: boolean;
   readonly is_replaying_own_wal: boolean;
@@ -308,44 +355,74 @@ export interface ProbeRow {
   readonly written_lsn: string | null;
   readonly receiver_status: string | null;
   readonly receiver_upstream: string | null;
+  /** The time since the WAL receiver last received a message. */
   readonly receiver_quiet_ms: number | null;
+  /** Whether the startup process is waiting for more WAL from the stream. */
   readonly is_replay_waiting: boolean;
   readonly has_receiver: boolean;
+  /** Whether WAL replay is blocked by a session. */
   readonly is_held_up: boolean;
   readonly is_paused: boolean;
-  /** Null: it is no standby with a logical slot. */
+  /**
+   * Whether any of the standby's logical slots is synchronized from the primary. Null on a primary, and on a
+   * standby without persistent logical slots.
+   */
   readonly has_slot_copy?: boolean | null;
+  /** The replay state of a standby that has an apply delay or a recovery target. Null on any other server. */
   readonly late: LateRow | null;
+  /**
+   * The name of the replication origin which records that subscriptions were paused after a restore. Null if
+   * there is no such origin.
+   */
   readonly pause_done?: string | null;
-  /** In seconds since 1970. */
+  /** The postmaster's start time, in seconds since 1970. */
   readonly started_at: number;
   readonly version: string;
   readonly lacks_checksums: boolean;
-  /** A `DROP DATABASE` waits until this session has left its database. */
+  /** True if a `DROP DATABASE` is waiting for this session to leave its database. */
   readonly blocks_drop?: boolean | null;
   readonly synchronous_standby_names: string;
   readonly standbys: readonly StandbyRow[] | null;
+  /** One identifier for each commit that is waiting for a synchronous standby. */
   readonly waiting_commits: readonly string[] | null;
+  /**
+   * The first roles and databases whose settings lower `synchronous_commit`, so that a failover may lose
+   * their commits.
+   */
   readonly unguarded: readonly string[] | null;
-  /** Changes with the settings of any role or database. */
+  /** A fingerprint of `pg_db_role_setting`, which changes with the settings of any role or database. */
   readonly role_settings?: string;
+  /** Whether the replication role exists with all its privileges. Always false on a standby. */
   readonly is_provisioned: boolean;
 }
 
-/** As in `LateStatus`. */
+/**
+ * The replay state of a standby that has an apply delay or a recovery target. It is converted to a
+ * `LateStatus`.
+ */
 export interface LateRow {
+  /** The value of `recovery_target_time`, which is empty if there is none. */
   readonly until: string;
+  /**
+   * The value of the setting `STOP_SETTING`, which describes where replay stops. Null without a
+   * `recovery_target_lsn`.
+   */
   readonly stop: string | null;
-  /** In seconds since 1970. */
+  /** The commit time of the last replayed transaction, in seconds since 1970. */
   readonly replayed: number | null;
+  /** Whether replay is waiting for `recovery_min_apply_delay` to pass. */
   readonly waiting: boolean;
+  /** Whether replay is halted by the longest possible apply delay. */
   readonly halted: boolean;
+  /** Whether replay is paused while a relation is locked against readers. */
   readonly locks: boolean;
+  /** The newest timeline that has a history file in `pg_wal`. */
   readonly timeline: number;
-  /** In seconds. */
+  /** How long the server has been running, in seconds. */
   readonly up: number;
 }
 
+/** One WAL sender of a primary, from `pg_stat_replication`. */
 export interface StandbyRow {
   readonly name: string;
   readonly state: string | null;
@@ -354,10 +431,13 @@ export interface StandbyRow {
   readonly sync: string | null;
   readonly pid: number;
   readonly role: string | null;
-  /** Null: it came by the Unix socket. */
+  /** The standby's IP address. Null if it has connected through the Unix socket. */
   readonly client: string | null;
-  /** By the standby's clock: good to see that it says something new, and for nothing else. */
+  /**
+   * The time of the standby's last reply, by the standby's clock. It is good only for detecting that a new
+   * reply has arrived.
+   */
   readonly replied: string | null;
-  /** It streams through a replication slot. */
+  /** Whether the standby streams through a physical replication slot. */
   readonly slotted: boolean;
 }

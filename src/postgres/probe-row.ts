@@ -1,3 +1,4 @@
+/** Converts the rows that the probe reads from PostgreSQL into the server's status. */
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../base/lsn.ts";
 import { REPLAYING_OWN_WAL, type WalReceiver, type WalSender } from "../cluster/observation.ts";
@@ -6,7 +7,10 @@ import type { LateStatus } from "../cluster/replication/late-status.ts";
 import type { LateRow, ProbeRow, StandbyRow } from "./probe-query.ts";
 import { stopIn } from "./replication/stop-setting.ts";
 
-/** Reads a row of the status query. @throws {Error} for an invalid LSN. */
+/**
+ * Converts the row of the probe query into the status of a primary or a standby.
+ * @throws {Error} for an invalid LSN.
+ */
 export function parseProbeRow(row: ProbeRow): ProbedServer {
   const common = {
     systemIdentifier: row.system_identifier,
@@ -46,12 +50,15 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
 /** The answer to `IDENTIFY_SYSTEM`. */
 export interface SystemRow {
   readonly systemid: string;
-  /** A text since 17. */
+  /** The timeline, which the driver returns as text since PostgreSQL 17. */
   readonly timeline: number | string;
   readonly xlogpos: string;
 }
 
-/** What a server says to whoever replicates from it. @throws {Error} as above. */
+/**
+ * Converts what a server shows over a replication connection into its status.
+ * @throws {Error} for an invalid LSN.
+ */
 export function parseOutside(
   { systemid, timeline, xlogpos }: SystemRow,
   inHotStandby: string,
@@ -66,7 +73,7 @@ export function parseOutside(
   };
 }
 
-/** A stream that has brought something within this time is busy. */
+/** A WAL receiver is reported as quiet once it has received nothing for this time. */
 const QUIET_MS = 300;
 
 function walReceiver(row: ProbeRow): WalReceiver | null {
@@ -106,7 +113,7 @@ function lateStatus({ until, stop, replayed, waiting, halted, locks, timeline, u
   };
 }
 
-/** Null before anything was replayed. */
+/** Parses an LSN that is null until the server has replayed any WAL, and returns zero for null. */
 function lsnOrZero(text: string | null): Lsn {
   return text === null ? LSN_ZERO : lsn(text);
 }

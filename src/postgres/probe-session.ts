@@ -1,4 +1,4 @@
-/** What the probe (`probe.ts`) asks over one session, each with a deadline. */
+/** The queries that the probe (`probe.ts`) runs over a single session, and the deadlines that limit them. */
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -30,20 +30,24 @@ import {
 } from "./status/lock-witness.ts";
 
 /**
- * Planned once for each connection: planning takes five times as long as carrying out. Without parameters the driver takes the
- * simple protocol, which knows no prepared statements, unless it is told not to.
+ * The driver's options for a query that is planned once for each connection, because planning takes five
+ * times as long as execution. Without these options the driver sends a query that has no parameters by the
+ * simple protocol, which has no prepared statements.
  */
 export const PREPARED = { prepare: true, simple: false };
 
-/** A look that waits for a lock is given up within this time. */
+/**
+ * The time within which a probe query that waits for a lock fails. The query is retried only if at least this
+ * much time remains.
+ */
 const LAST_TRY_MS = 300;
 
-/** The server has not answered in time. */
+/** Thrown if the server has not answered in time. */
 export class DeadlinePassed extends Error {
   override readonly name = "DeadlinePassed";
 }
 
-/** Where the server listens. */
+/** The Unix socket on which the local server listens, and the clock for deadlines. */
 export interface Place {
   readonly socketDirectory: string;
   readonly port: number;
@@ -55,16 +59,24 @@ export interface Session {
   readonly login: Login;
 }
 
+/** The long-lived session that runs the probe query. */
 export interface LookingSession extends Session {
-  /** By their ids. Absent: this session cannot be a witness of locks. */
+  /**
+   * The names of the system catalogs, by their OIDs. Absent if the session was not prepared to diagnose
+   * catalog locks (see `makeWitness`).
+   */
   catalogNames?: Readonly<Record<string, string>>;
-  /** The last whole look. */
+  /** The row of this session's last complete probe query. */
   last?: ProbeRow;
 }
 
 export const UNKNOWN: CheckResult = { connection: "unknown", write: "unknown", detail: null };
 
-/** What is set in a session is told apart from what it had: `settings` reads the latter. */
+/**
+ * The settings that let a session with the server's ordinary settings run `SETTINGS_QUERY`. They do not
+ * distort its result, because for a value that was set in the session the query reads the earlier value,
+ * `reset_val`.
+ */
 const SESSION_OF_ANYBODY: readonly string[] = [
   "ROLE NONE",
   "statement_timeout = 0",
@@ -72,12 +84,18 @@ const SESSION_OF_ANYBODY: readonly string[] = [
   "search_path = pg_catalog",
 ];
 
-/** Event triggers of older majors, too, but for those that fire always. */
+/**
+ * Additional session settings, by role. `session_replication_role = replica` disables event triggers before
+ * PostgreSQL 17 too, except for those that are enabled for replicas or always.
+ */
 export const EVENTS_UNSEEN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   [SUPERUSER]: { session_replication_role: "replica" },
 };
 
-/** A role that may not see all is shown a server with nobody on it. */
+/**
+ * Requires that the query has returned a row, and that the role may read all statistics. A role without that
+ * privilege would see a server that seems to have no sessions.
+ */
 export function requireTrust<R extends { readonly sees_all: boolean }>(
   { user }: Login,
   row: R | undefined,
@@ -86,13 +104,13 @@ export function requireTrust<R extends { readonly sees_all: boolean }>(
   if (!row.sees_all) throw new LacksPrivilege(`role "${user}" lacks monitoring privileges`);
 }
 
-/** The test write. */
+/** Writes and flushes a little WAL, to test that the primary can write. */
 export async function writeLittle(sql: postgres.Sql): Promise<void> {
-  // The statements of one message are one transaction.
+  // The statements are sent in one message, so they run as one transaction.
   await sql.unsafe(`SET TRANSACTION READ WRITE; ${WRITE_STATEMENTS.local}; ${WRITE_STATEMENTS.write}`);
 }
 
-/** What a look that failed says of the server. */
+/** Returns the server status that follows from the error of a failed probe. */
 export function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {
   if (error instanceof DeadlinePassed) {
     return { kind: "unresponsive", detail: `PostgreSQL answers no query within ${deadlineMs / 1_000} s` };
@@ -104,24 +122,33 @@ export function describeFailure(error: unknown, deadlineMs: number): ProbedStatu
   };
 }
 
-/** Of PostgreSQL, the driver or the system. Empty: it has none. */
+/**
+ * Returns the error's code from PostgreSQL, the driver or the operating system, or an empty string if it has
+ * none.
+ */
 export function errorCode(error: unknown): string {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
 }
 
-/** The connection is being thrown away: however it ends, it is gone. */
+/**
+ * Ignores an error on a connection that is being discarded. The connection is gone however its closing turns
+ * out.
+ */
 export function ignoreClosed(): undefined {
   return undefined;
 }
 
-/** All or none of them. */
+/** Runs the statements in one transaction. */
 export async function inTransaction(sql: postgres.Sql, statements: readonly string[]): Promise<void> {
   await sql.begin(async (transaction) => {
     for (const statement of statements) await transaction.unsafe(statement);
   });
 }
 
-/** @throws {DeadlinePassed} */
+/**
+ * Waits for `work` until `untilMs`, and for as much longer as `moreMs` grants.
+ * @throws {DeadlinePassed} if the work has not finished by then.
+ */
 export async function byDeadline<T>(
   clock: Clock,
   untilMs: number,
@@ -136,12 +163,19 @@ export async function byDeadline<T>(
   }
 }
 
-/** Asked at each deadline for how much longer the work may take. */
+/**
+ * A function that is called each time a deadline passes, and returns how many more milliseconds the work may
+ * take.
+ */
 export type MoreMs = () => Promise<number>;
 
 const LATE = Symbol("late");
 
-/** As one who replicates, which takes no database: the members' role, or else the superuser. Null: neither may. */
+/**
+ * Probes the server over a physical replication connection, which needs no database. It logs in as the
+ * replication role, or else as the superuser. Returns null if both are refused, or the server does not
+ * answer.
+ */
 export async function lookFromOutside(options: Place, untilMs: number): Promise<OutsideLook | null> {
   for (const user of [REPLICATION_ROLE, SUPERUSER]) {
     const place = { ...options, user, database: "postgres" };
@@ -163,7 +197,10 @@ export async function lookFromOutside(options: Place, untilMs: number): Promise<
   return null;
 }
 
-/** Where a catalog is locked, a primary is looked at without any. Rejects with the lock timeout if that cannot be done. */
+/**
+ * Runs the probe query over the session. If a system catalog is locked, a primary is probed with a query that
+ * needs no catalog, and a standby's query is retried. Rejects with the lock timeout if that does not succeed.
+ */
 export async function lookBy(clock: Clock, session: LookingSession, untilMs: number): Promise<ProbedServer> {
   const { sql, login, last } = session;
   const how = login.isWalSender === true ? {} : PREPARED;
@@ -176,7 +213,7 @@ export async function lookBy(clock: Clock, session: LookingSession, untilMs: num
   } catch (error) {
     if (!isLockTimeout(error) || last === undefined) throw error;
     if (last.is_standby) {
-      // A short lock must not take a standby from its readers.
+      // The query is retried, because a short lock must not take a standby out of service for its readers.
       if (untilMs - clock.nowMs() < LAST_TRY_MS) throw error;
       return lookBy(clock, session, untilMs);
     }
@@ -190,7 +227,7 @@ export async function lookBy(clock: Clock, session: LookingSession, untilMs: num
   }
 }
 
-/** Prepares a new session for `status/lock-witness.ts`. */
+/** Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-witness.ts`). */
 export async function makeWitness(clock: Clock, session: LookingSession, untilMs: number): Promise<void> {
   const { sql } = session;
   await byDeadline(clock, untilMs, sql.unsafe(WITNESS_SETTINGS));
@@ -202,7 +239,10 @@ export async function makeWitness(clock: Clock, session: LookingSession, untilMs
   session.catalogNames = row?.names ?? {};
 }
 
-/** Fills the session's caches with what it needs as a witness (`status/lock-witness.ts`). */
+/**
+ * Fills the session's caches, so that its queries for diagnosing locks will need no catalog lock themselves
+ * (`status/lock-witness.ts`).
+ */
 export async function warm(
   clock: Clock,
   { sql, catalogNames }: LookingSession,
@@ -217,7 +257,7 @@ export async function warm(
   await byDeadline(clock, untilMs, Promise.all(asked));
 }
 
-/** In a session of its own. */
+/** Reads the server's settings in a new session. */
 export async function readSettings(
   options: Place,
   { database, major }: SuperuserHome,
@@ -226,17 +266,19 @@ export async function readSettings(
 ): Promise<Omit<ServerSettings, "takenOut">> {
   const place = { ...options, user: SUPERUSER, database };
   try {
-    // As any session has them: only what would end it is put aside, and read from where a RESET would take it.
+    // The session starts with the settings that any client gets. Only those that would break the query are
+    // overridden afterwards, and their values are read from `reset_val`.
     return await settingsBy(options.clock, openSession(place, { idleTimeout: 5 }), names, untilMs);
   } catch (error) {
     if (error instanceof DeadlinePassed || NOT_ACCEPTING.has(errorCode(error))) throw error;
-    // No session is like that: what keeps them all out is among the settings that are to be read.
+    // The server's own settings make an ordinary session fail. So they are read in a session that overrides
+    // them from its login on.
     const ours = openSession(place, { idleTimeout: 5, settings: superuserSession(major) });
     return await settingsBy(options.clock, ours, names, untilMs);
   }
 }
 
-/** Ends the session afterwards. */
+/** Reads the server's settings over the session, and closes the session afterwards. */
 async function settingsBy(
   clock: Clock,
   sql: postgres.Sql,
@@ -255,14 +297,17 @@ async function settingsBy(
   }
 }
 
-/** That it is not told is no failure of the server. */
+/**
+ * Runs `PENDING_QUERY`, which finds the parameters that wait for a restart. If the query fails the result is
+ * empty, because that is no failure of the server.
+ */
 export async function pendingRestart(clock: Clock, sql: postgres.Sql, untilMs: number): Promise<PendingRow> {
   try {
     const asked = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
     const [row] = await byDeadline(clock, untilMs, asked);
     return row ?? {};
   } catch {
-    // The next check tells whether something is wrong.
+    // The next check shows whether something is wrong with the server.
     return {};
   }
 }

@@ -1,3 +1,12 @@
+/**
+ * The member's SQL access to its local PostgreSQL. It has two main jobs:
+ * - A *probe* reads the server's status over a long-lived session.
+ * - A *check* opens a connection as a client would, and on a primary may write a little WAL.
+ *
+ * Neither may mistake a working server for a failed one, because that could cause a failover. So a refused
+ * login falls back to other logins (`login-fallbacks.ts`). And when a check fails, a second connection finds
+ * out whether a lock on a system catalog is the cause.
+ */
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import type { Lsn } from "../base/lsn.ts";
@@ -95,50 +104,74 @@ export interface ProbeOptions {
   readonly socketDirectory: string;
   readonly port: number;
   readonly clock: Clock;
-  /** The verifier that the members' role is created with. Absent or null: none. */
+  /**
+   * Returns the SCRAM verifier with which the replication role is created. If it is absent or returns null,
+   * the role gets no password.
+   */
   readonly memberVerifier?: () => string | null;
 }
 
-/** After a check has used up its time, a second witness gets so much more. */
+/** The extra time for finding out whether a lock is the cause, after a check has used up its own time. */
 const WITNESS_MS = 1_000;
 
+/** A wait for a lock whose catalog and holder are unknown. */
 const UNSEEN_LOCK: LockWait = { catalog: null, holderPid: null };
 
 /**
- * The SQL connection of a member to its own PostgreSQL, over the Unix socket.
+ * The SQL connections of a member to its local PostgreSQL, over the Unix socket.
  *
- * The driver never notices a backend that hangs: every query has a deadline here, and after one passed the connection is
- * thrown away.
+ * The driver never notices a backend that hangs. So every query has a deadline, and a connection that has
+ * missed a deadline is normally discarded.
  */
 export class Probe {
   readonly #options: ProbeOptions;
   readonly #logins: LoginFallbacks;
   readonly #glances: Glances;
+  /** The long-lived session that runs the probe query. */
   #looking: LookingSession | null = null;
-  /** A login that waits for a lock keeps its connection, also if we give it up. So this one waits for all, and no other is begun meanwhile. */
+  /**
+   * The one login that waits for a catalog lock to be released. A blocked login occupies a connection even
+   * after the client has given up, so no other login is started while this one waits.
+   */
   #waiting: postgres.Sql | null = null;
-  /** How much WAL the last replication connection showed. */
+  /** The LSN that the server showed over the last replication connection that followed a failed check. */
   #witnessedLsn: number | null = null;
-  /** Not in yet, and to become the one that looks. */
+  /**
+   * A session whose login has outlasted a deadline. It becomes the probe session once the login has
+   * completed.
+   */
   readonly #entering: KeptSession<LookingSession>;
-  /** Not in yet, or kept on request, or each new connection would be a line in a log. */
+  /**
+   * The session that one check leaves for the next. It is retained if its login has not completed yet, if the
+   * caller asked for that, or if each new connection would add a line to PostgreSQL's log.
+   */
   readonly #checking: KeptSession<Session & { checks: number; isOnRequest?: boolean }>;
-  /** For what takes long: a checkpoint must not stand in the way of a look. */
+  /** The separate session for long work, so that a checkpoint does not block a probe. */
   #working: postgres.Sql | null = null;
-  /** Where WAL ended at the last check. */
+  /** The primary's WAL flush LSN at the last check. */
   #flushedLsn: string | null = null;
-  /** Null: no server has said it yet. */
+  /** The server's major version. Null until the server has reported it. */
   #major: number | null = null;
+  /** Identifies the server process that the last probe was meant for. */
   #instance: string | null = null;
-  /** As they were listed last. */
+  /** The names of the databases, as they were last listed. */
   #databases: readonly string[] = [];
-  /** This server's shared memory is gone. Sessions that need none of the lost parts still get in. */
+  /**
+   * Set once the server's shared memory is found to have been removed. It is remembered, because sessions
+   * that need none of the lost parts can still log in.
+   */
   #lostMemory: Refusal | null = null;
-  /** Applications get no connection, as of the last count. The superuser has some reserved. */
+  /**
+   * Set if applications could get no connection when the sessions were last counted. The superuser can still
+   * log in, because it has reserved connections.
+   */
   #full: Refusal | null = null;
-  /** A new WAL segment was begun, and no checkpoint has succeeded since. */
+  /** True if a new WAL segment was started, and no checkpoint has succeeded since. */
   #hasSwitchedWal = false;
-  /** As in `PrimaryStatus`. */
+  /**
+   * The LSN at which `switchWal` started a new segment after files had vanished from `pg_wal`. It is reported
+   * as `doubtedLsn` of `PrimaryStatus`.
+   */
   #doubtedLsn: Lsn | null = null;
 
   constructor(options: ProbeOptions) {
@@ -149,7 +182,7 @@ export class Probe {
     this.#checking = new KeptSession(options.clock);
   }
 
-  /** As far as it is known. */
+  /** What is known so far about how the superuser can log in. */
   get home(): SuperuserHome {
     return {
       database: this.#logins.database,
@@ -162,11 +195,17 @@ export class Probe {
     return this.#glances.signs;
   }
 
-  /** Looks once at the server that `instance` names. Never rejects: what cannot be seen is said with its reason. */
+  /**
+   * Probes the server once. It never rejects: if the server cannot be probed, the returned status gives the
+   * reason.
+   * @param instance identifies the running server process.
+   * @param isAtRest if true, the last result may be reused as long as a cheap query shows no change.
+   */
   async look(deadlineMs: number, instance = this.#instance, isAtRest = false): Promise<ProbedStatus> {
     this.#glances.signs = null;
     if (instance !== this.#instance) {
-      // It may be of another major, and would refuse sessions with settings that it does not have.
+      // The new server may have another major version, and would then refuse sessions with settings that it
+      // does not know.
       [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
       [this.#hasSwitchedWal, this.#doubtedLsn] = [false, null];
       this.#dropLooking();
@@ -183,7 +222,7 @@ export class Probe {
       return seen.kind === "primary" && doubtedLsn !== null ? { ...seen, doubtedLsn } : seen;
     } catch (error) {
       if (isLockTimeout(error)) return this.#lookLockedOut(untilMs);
-      // While logins wait, no other session could take its place.
+      // The probe session is retained, because no other session could replace it while logins are blocked.
       if (error instanceof DeadlinePassed && this.#waiting !== null)
         return describeFailure(error, deadlineMs);
       this.#dropLooking();
@@ -204,7 +243,10 @@ export class Probe {
     }
   }
 
-  /** A script of `pg_dumpall --clean` drops the database `postgres`, and PostgreSQL gives its sessions five seconds to leave. */
+  /**
+   * Closes the member's sessions in a database that is being dropped. A script of `pg_dumpall --clean` drops
+   * the database `postgres`, and PostgreSQL gives the sessions there five seconds to exit.
+   */
   async #leaveDatabase({ sql }: LookingSession, untilMs: number): Promise<void> {
     this.#logins.avoidFirst();
     await this.#checking.drop();
@@ -212,7 +254,11 @@ export class Probe {
     this.#dropLooking();
   }
 
-  /** A lock keeps the member from looking by SQL. A standby's files tell more than a replication connection does. */
+  /**
+   * Returns the status while a catalog lock blocks the probe query. A primary is probed over a replication
+   * connection. A standby is reported as unresponsive, because its files show more than a replication
+   * connection would.
+   */
   async #lookLockedOut(untilMs: number): Promise<ProbedStatus> {
     const detail = "guacamole's health check is blocked by a lock on a system catalog";
     const outside =
@@ -222,30 +268,40 @@ export class Probe {
       : { kind: "unresponsive", detail };
   }
 
-  /** Makes the role that members replicate and rewind with. Again is harmless. Rejects if it could not be done in time. */
+  /**
+   * Creates the role with which members replicate and rewind. Repeating the call is harmless. Rejects if the
+   * deadline passes.
+   */
   async provision(deadlineMs: number): Promise<void> {
     const verifier = this.#options.memberVerifier?.() ?? null;
     const statements = [...PROVISION_STATEMENTS, ...(verifier === null ? [] : passwordStatements(verifier))];
     await this.#work(deadlineMs, true, (sql) => inTransaction(sql, statements));
-    // Functions are granted in one database: the next look is to be at that one.
+    // Privileges on functions are granted in one database, so the next probe has to connect to that database.
     this.#dropLooking();
   }
 
-  /** What the members' role has in this server's data. Rejects if it took too long. */
+  /**
+   * Returns the SCRAM verifier that this server stores for the replication role. Rejects if the deadline
+   * passes.
+   */
   async storedVerifier(deadlineMs: number): Promise<string | null> {
     return (await this.#askRow<{ verifier: string | null }>(VERIFIER_QUERY, [], deadlineMs)).verifier;
   }
 
-  /** Gives the members' role this verifier, if it exists with another. Rejects if it took too long. */
+  /**
+   * Sets the replication role's password to this verifier, if the role exists and has another one. Rejects if
+   * the deadline passes.
+   */
   async keepMemberPassword(verifier: string, deadlineMs: number): Promise<void> {
     if ((await this.#ask(OTHER_PASSWORD_QUERY, [verifier], deadlineMs)).length === 0) return;
     await this.#alone(deadlineMs, (sql) => inTransaction(sql, passwordStatements(verifier)));
   }
 
   /**
-   * Writes a checkpoint: from then on the control file shows the present timeline. Rejects if it took too long.
+   * Writes a checkpoint, after which the control file shows the current timeline. Rejects if the deadline
+   * passes.
    *
-   * @param isBeforeStop more follow while they shorten the shutdown.
+   * @param isBeforeStop if true, more checkpoints follow for as long as they shorten the shutdown.
    */
   async checkpoint(deadlineMs: number, isBeforeStop = false, moreMs?: MoreMs): Promise<void> {
     const write = async (sql: postgres.Sql) => {
@@ -257,13 +313,14 @@ export class Probe {
   }
 
   /**
-   * Begins a new WAL segment for the next checkpoint. It does so once, because checkpoints that keep failing would fill the disk with
-   * segments. Rejects if it took too long.
+   * Starts a new WAL segment for the next checkpoint. It does so only once until a checkpoint succeeds,
+   * because checkpoints that keep failing would otherwise fill the disk with segments. Rejects if the
+   * deadline passes.
    */
   async switchWal(deadlineMs: number): Promise<void> {
     if (this.#hasSwitchedWal) return;
     await this.#alone(deadlineMs, async (sql) => {
-      // PostgreSQL does not leave a segment that is empty.
+      // `pg_switch_wal()` does nothing while the current segment is empty.
       await writeLittle(sql);
       const [row] = await sql.unsafe<{ lsn: string }[]>("SELECT (pg_switch_wal() - '0/0')::text AS lsn");
       this.#doubtedLsn = Number(row?.lsn) as Lsn;
@@ -271,12 +328,20 @@ export class Probe {
     this.#hasSwitchedWal = true;
   }
 
-  /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */
+  /**
+   * Resumes a paused WAL replay, or terminates the sessions that block it, one after the other. Rejects if
+   * the deadline passes.
+   */
   async freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void> {
     await this.#work(deadlineMs, true, (sql) => freeReplay(sql, this.#options.clock, onEnded));
   }
 
-  /** As in `ProbePort`. Rejects if it took too long. */
+  /**
+   * Terminates the sessions of clients on a primary that has become read-only. Rejects if the deadline
+   * passes.
+   * @param waiting what happens to sessions whose commits wait for a standby.
+   * @returns the process ids of the spared sessions.
+   */
   async endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]> {
     const rows = await this.#ask<{ pid: number }>(
       END_CLIENTS_QUERY,
@@ -286,17 +351,25 @@ export class Probe {
     return rows.map(({ pid }) => pid);
   }
 
-  /** Ends these sessions. Rejects if it took too long. @returns how many there were. */
+  /**
+   * Terminates the selected sessions. Rejects if the deadline passes.
+   * @returns how many sessions were terminated.
+   */
   async endSessionsOf(whom: Sessions, deadlineMs: number): Promise<number> {
     return this.#alone(deadlineMs, async (sql) => (await sql.unsafe(endSessionsQuery(whom))).length);
   }
 
-  /** Rejects if it took too long. */
+  /**
+   * Has the primary close its WAL segment for the archive, or write a checkpoint for new tablespaces. Rejects
+   * if the deadline passes.
+   * @param point the name of a restore point to create first.
+   * @returns null if there was nothing to do.
+   */
   prepare(what: Preparation, deadlineMs: number, point?: string): Promise<WalEnd | null> {
     return this.#alone(deadlineMs, (sql) => prepare(sql, what, point));
   }
 
-  /** As superuser, in a session of its own: it must end no other work. */
+  /** Runs `work` as the superuser in a new session. Unlike `#work`, it interrupts no other work. */
   #alone<T>(deadlineMs: number, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     return this.#logins.take(async (login) => {
@@ -309,7 +382,7 @@ export class Probe {
     }, true);
   }
 
-  /** Rejects if it took too long. */
+  /** Lists the server's databases. Rejects if the deadline passes. */
   async databases(deadlineMs: number): Promise<DatabaseList> {
     const [row] = await this.#ask<DatabasesRow>(DATABASES_QUERY, [], deadlineMs);
     const list = parseDatabases(row);
@@ -317,13 +390,17 @@ export class Probe {
     return list;
   }
 
-  /** What applications would meet in this database. Rejects if nothing was learnt, as of a server that is full. */
+  /**
+   * Connects to the database, and returns the problems that applications would have there. Rejects if the
+   * test shows nothing about the database, as when the server has no free connection.
+   */
   async tryDatabase(database: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]> {
     const [untilMs, instance] = [this.#options.clock.nowMs() + deadlineMs, this.#instance];
     const sql = await this.#open({ user: SUPERUSER, database }, untilMs);
     let isIn = false;
     try {
-      // A catalog may be locked, and a session that waits does not notice that its client has gone.
+      // The statement needs a timeout, because a catalog may be locked, and a backend that waits for a lock
+      // does not notice that its client has gone.
       await this.#within(untilMs, sql.unsafe(`SET statement_timeout = ${deadlineMs}`));
       isIn = true;
       return (await this.#within(untilMs, troublesIn(sql))).map((found) => ({ database, ...found }));
@@ -337,7 +414,10 @@ export class Probe {
     }
   }
 
-  /** Why applications do not get in. The databases that the member uses may be the only ones with a fault, so some of theirs are tried. */
+  /**
+   * Returns why applications cannot log in, or null if they can. A `fault` may be limited to the databases
+   * that the member uses, so it is reported only if some of the applications' databases have it too.
+   */
   async #refusal(untilMs: number): Promise<Refusal | null> {
     const told = this.#logins.refusal;
     if (told?.cause === "memory") this.#lostMemory = told;
@@ -345,16 +425,20 @@ export class Probe {
     return (await areAllFaulty(this.#options, this.#databases, untilMs)) ? told : null;
   }
 
-  /** Who has the WAL senders and connections. Rejects if it took too long. */
+  /** Returns who occupies the server's WAL senders and connections. Rejects if the deadline passes. */
   crowd(deadlineMs: number): Promise<Crowd> {
     return this.#askRow(CROWD_QUERY, [], deadlineMs);
   }
 
-  /** Counts the blocks that were read and the rows that were written. Rejects if it took too long. */
+  /**
+   * Returns the sum of the blocks that were read and the rows that were written. Rejects if the deadline
+   * passes.
+   */
   async turnover(deadlineMs: number): Promise<number> {
     return (await this.#askRow<{ turnover: number }>(TURNOVER_QUERY, [], deadlineMs)).turnover;
   }
 
+  /** Reads what the server's configuration says about `wal_keep_size`. */
   keepSettings(deadlineMs: number): Promise<KeepSettings> {
     return this.#askRow(KEEP_QUERY, [], deadlineMs);
   }
@@ -365,45 +449,62 @@ export class Probe {
     return row;
   }
 
-  /** Ends a WAL sender or an idle session. False: it is neither. Rejects if it took too long. */
+  /**
+   * Terminates a WAL sender or an idle session. Returns false if the process is neither. Rejects if the
+   * deadline passes.
+   */
   async evict(pid: number, deadlineMs: number): Promise<boolean> {
     return (await this.#ask(EVICT_QUERY, [String(pid)], deadlineMs)).length > 0;
   }
 
-  /** What the archiver says. Null: nothing is archived here. Rejects if it took too long. */
+  /**
+   * Returns the status of the WAL archiver, or null if nothing is archived on this server. Rejects if the
+   * deadline passes.
+   */
   async archiver(deadlineMs: number): Promise<ArchiverRow | null> {
     const [row = null] = await this.#ask<ArchiverRow>(ARCHIVER_QUERY, [], deadlineMs);
     return row;
   }
 
-  /** The replication slots with these names, and those that keep WAL for members. Rejects if it took too long. */
+  /**
+   * Returns the replication slots with these names, and the slots that retain WAL for members. Rejects if the
+   * deadline passes.
+   */
   slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots> {
     return this.#askRow(SLOTS_QUERY, [JSON.stringify(names), RETENTION_SLOT_PREFIX], deadlineMs);
   }
 
-  /** Rejects if it took too long. */
+  /** Returns the replication slots whatever their names are. Rejects if the deadline passes. */
   async allSlots(deadlineMs: number): Promise<SeenSlots["slots"]> {
     const [row] = await this.#ask<SeenSlots>(SLOTS_QUERY, ["[]", ""], deadlineMs);
     return row?.slots ?? [];
   }
 
-  /** Creates, drops or moves on a replication slot. Rejects with PostgreSQL's message. */
+  /** Creates, drops or advances a replication slot. Rejects with PostgreSQL's message. */
   async changeSlot(step: SlotStep, deadlineMs: number): Promise<void> {
     const [text, ...parameters] = slotStatement(step);
     await this.#alone(deadlineMs, (sql) => sql.unsafe(text, parameters));
   }
 
-  /** Logical replication slots, and the physical ones of members. Rejects if it took too long. */
+  /**
+   * Returns the logical replication slots, and the physical slots of members. Rejects if the deadline passes.
+   */
   async logicalSlots(deadlineMs: number): Promise<SeenLogicalSlots> {
     return this.#askRow(LOGICAL_SLOTS_QUERY, [MEMBER_SLOT_PREFIX, RETENTION_SLOT_PREFIX], deadlineMs);
   }
 
-  /** Writes the running transactions into WAL. Rejects with PostgreSQL's message. */
+  /**
+   * Writes the list of running transactions into the WAL, with `pg_log_standby_snapshot()`. Rejects with
+   * PostgreSQL's message.
+   */
   async markTransactions(deadlineMs: number): Promise<void> {
     await this.#alone(deadlineMs, (sql) => sql.unsafe(MARK_STATEMENT));
   }
 
-  /** One query as superuser, on the connection that looks if it can be. */
+  /**
+   * Runs one query as the superuser. It uses the probe session if that is an ordinary session of the
+   * superuser, and a new session otherwise.
+   */
   async #ask<Row>(text: string, parameters: readonly string[], deadlineMs: number): Promise<readonly Row[]> {
     const ask = (sql: postgres.Sql): Promise<readonly Row[]> =>
       sql.unsafe<Row[]>(text, [...parameters], PREPARED);
@@ -415,8 +516,11 @@ export class Probe {
   }
 
   /**
-   * Opens a connection of its own, as a client does, and asks the question. Never rejects. A server that answers with an error does not
-   * hang: that is no failure, but may be a refusal. Nor is a wait for a lock a failure.
+   * Opens a separate connection as a client would, and runs the tests that `question` asks for. It never
+   * rejects.
+   *
+   * A server that answers with an error does not hang, so an error is no failure, although it may be reported
+   * as a refusal. A wait for a lock is no failure either.
    */
   async check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
     const { clock } = this.#options;
@@ -431,7 +535,7 @@ export class Probe {
     if (checked.connection !== "failed" && checked.write !== "failed") {
       this.#witnessedLsn = null;
       if (checked.isAdmitted === true) this.#glances.noteLogin();
-      // If that fails, the next look tells why.
+      // An error is ignored here, because the next probe reports its cause.
       if ((question.withParameters || question.isAfterWal === true) && this.#looking !== null)
         await warm(this.#options.clock, this.#looking, untilMs).catch(ignoreClosed);
       return checked;
@@ -443,8 +547,12 @@ export class Probe {
   }
 
   /**
-   * Asks a second witness: the standing session, which also makes the test write, or without one a replication connection. Null: none shows
-   * that the server works and a lock is in the way.
+   * Finds out over a second connection whether a catalog lock explains a failed check. It uses the probe
+   * session, which also does the test write. If there is no suitable probe session, it uses a replication
+   * connection.
+   *
+   * @returns the result to report instead of the failure. Null if nothing shows that the server works and is
+   * only blocked by a lock.
    */
   async #excuse(
     { isPrimary, freesLogins }: CheckQuestion,
@@ -455,7 +563,7 @@ export class Probe {
     if (standing?.catalogNames === undefined) {
       const before = this.#witnessedLsn;
       this.#witnessedLsn = (await lookFromOutside(this.#options, untilMs))?.lsn ?? null;
-      // Only other writes excuse a write.
+      // A failed test write is excused only if the LSN has advanced, which shows that other writes succeed.
       const isReached =
         this.#witnessedLsn !== null && (!isOfWrite || this.#witnessedLsn > (before ?? Infinity));
       return isReached ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
@@ -469,7 +577,7 @@ export class Probe {
         this.#dropWaiting();
         return null;
       }
-      // The holder of the lock may itself hang in a write.
+      // The test write is still needed, because the holder of the lock may itself hang in a write.
       if (isPrimary) await ask(true);
       const ended = row?.is_ended === true && row.holder !== null ? { endedPid: row.holder } : {};
       return { ...UNKNOWN, write: isPrimary ? "works" : "unknown", lockWait, ...ended };
@@ -478,6 +586,7 @@ export class Probe {
     }
   }
 
+  /** Starts the one login that waits for the catalog lock, unless it is waiting already. */
   #beginWaiting(): void {
     if (this.#waiting !== null) return;
     const place = { ...this.#options, user: SUPERUSER, database: this.#logins.database };
@@ -505,7 +614,8 @@ export class Probe {
     } catch (error) {
       if (error instanceof AllLoginsRefused)
         return { ...UNKNOWN, entry: this.#logins.problem, refusal: await this.#refusal(untilMs) };
-      // If that fails, the next check tries again.
+      // A smart shutdown waits for all sessions, so guacamole's sessions exit once they are the last. If that
+      // query fails, the next check tries again.
       if (refusalOf(error)?.cause === "stopping" && this.#looking !== null)
         await this.#within(untilMs, this.#looking.sql.unsafe(LEAVE_LAST_QUERY)).catch(ignoreClosed);
       if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError)
@@ -515,7 +625,10 @@ export class Probe {
     }
   }
 
-  /** Rejects where there is no connection, or nothing to be learnt by it. */
+  /**
+   * Runs the check with one login. Rejects if no connection can be made, or if the connection cannot show
+   * anything about the server.
+   */
   async #checkBy(login: Login, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
     const open = async () => {
       const lasting = { idleTimeout: 2 * (KEPT_MS / 1_000), isPatient: true } as const;
@@ -548,11 +661,16 @@ export class Probe {
       throw error;
     } finally {
       if (isKept) this.#checking.keep(session);
-      // A query that waits for a lock stays until the witness has seen it.
+      // The session is closed with a delay, so that a query that waits for a lock is still there when
+      // `#excuse` searches for it.
       else sql.end({ timeout: WITNESS_MS / 1_000 }).catch(ignoreClosed);
     }
   }
 
+  /**
+   * Runs the tests that follow a successful login: the test write, and the queries for the clients' problems
+   * and for pending restarts.
+   */
   async #checkFurther(
     sql: postgres.Sql,
     { lsn }: CheckRow,
@@ -579,8 +697,9 @@ export class Probe {
   }
 
   /**
-   * What the server says of its parameters: of `names` (in lower case; null: of all), and of whatever is not as PostgreSQL has
-   * it by itself. Rejects if it does not answer in time.
+   * Reads the server's values of the parameters in `names`, and of every parameter that differs from
+   * PostgreSQL's default. Rejects if the deadline passes.
+   * @param names in lower case. Null selects all parameters.
    */
   async settings(
     names: readonly string[] | null,
@@ -607,7 +726,8 @@ export class Probe {
           return await this.#glances.look(standing, untilMs);
         return await lookBy(this.#options.clock, standing, untilMs);
       } catch (error) {
-        // Whatever was changed since it came in: another login may still work.
+        // The role or the database may have been changed since this session logged in, and another login may
+        // still work.
         if (!(error instanceof postgres.PostgresError || error instanceof LacksPrivilege)) throw error;
         if (STALE.has(errorCode(error)) || isLockTimeout(error)) throw error;
       }
@@ -631,7 +751,10 @@ export class Probe {
     });
   }
 
-  /** For the member's own loop, which does one thing at a time: it ends the work before it. */
+  /**
+   * Runs long work in a separate session, and first closes the session of any earlier work. It is meant for
+   * the member's main loop, which does one thing at a time.
+   */
   async #work(
     deadlineMs: number,
     needsSuperuser: boolean,
@@ -661,7 +784,11 @@ export class Probe {
     this.#looking = null;
   }
 
-  /** A session of ours, once it is known what the server takes. Rejects with what it says where it says nothing else. */
+  /**
+   * Opens a session with the settings that suit the server's major version. If the version is not known yet,
+   * a first connection finds it out. Rejects with that connection's error if the server did not report its
+   * version.
+   */
   async #open(
     login: Login,
     untilMs: number,
@@ -687,10 +814,12 @@ export class Probe {
     try {
       await this.#within(untilMs, first.unsafe("SELECT"));
     } catch (error) {
-      // What refuses us may be what the newer settings turn off.
+      // Once the version is known the error is ignored, because the settings for that version may turn off
+      // whatever refused the login.
       if (this.#major === null) throw error;
     } finally {
-      // A slow login still tells the major, for the next session.
+      // The connection is closed with a delay, so that a slow login still reports the major version for the
+      // next session.
       first.end({ timeout: KEPT_MS / 1_000 }).catch(ignoreClosed);
     }
     return open();

@@ -1,4 +1,7 @@
-/** The one way to ask a server through `psql`. The supervisor has no driver, and the driver has no channel binding. */
+/**
+ * The only code that queries a server through `psql`. It is needed because the supervisor loads no SQL
+ * driver, and because the driver does not support channel binding.
+ */
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../system/program.ts";
@@ -6,60 +9,75 @@ import type { Limit } from "../system/program-limit.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
 import { programSession, renderOptions } from "./session-settings.ts";
 
-/** Over a Unix socket of this host. */
+/** A session over a Unix socket of this host. */
 export interface SuperuserSession {
   readonly kind: "superuser";
   readonly socket: { readonly directory: string; readonly port: number };
-  /** A role with fewer powers, for statements that may run other people's code. */
+  /** A role with fewer privileges than the superuser, for statements that may run code that users wrote. */
   readonly user?: string;
-  /** Absent: `postgres`. */
+  /** The database to connect to. The default is `postgres`. */
   readonly database?: string;
-  /** Absent: `programSession`. */
+  /** The session's settings. The default is the result of `programSession`. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
 export type Session =
   | SuperuserSession
-  /** SQL at another server, whose people may have set anything for the role and the database. */
+  /**
+   * An SQL session on another server, whose administrators may have set any parameter for the role and the
+   * database.
+   */
   | { readonly kind: "guest"; readonly server: ReplicationConnection }
-  /** Commands of the replication protocol. It has no settings, so `SHOW` tells the server's. */
+  /**
+   * A session for commands of the replication protocol. It overrides no settings, so `SHOW` returns the
+   * server's values.
+   */
   | { readonly kind: "replication"; readonly server: ReplicationConnection; readonly mode?: "database" }
-  /** With the pooler's login as libpq's variables. It has no settings, so it is read-only where the pooler's sessions are. */
+  /**
+   * A session with the pooler's login, given as libpq's environment variables. It overrides no settings, so
+   * it is read-only if the pooler's sessions are.
+   */
   | { readonly kind: "pooler"; readonly login: Readonly<Record<string, string>> };
 
 export type PsqlRun = {
   readonly binDirectory: string;
   readonly session: Session;
-  /** A text is read as a file is. Each entry of a list is one statement or one meta-command, whatever it contains. The first error ends it. */
+  /**
+   * The commands to run. `psql` reads a single string as it would read a file. Each entry of a list is one
+   * statement or one meta-command, whatever it contains. The first error stops the script.
+   */
   readonly script: string | readonly string[];
 } & Pick<ProgramOptions, "environment" | "directory" | "isBackground" | "onOutputLine"> &
   Limit;
 
 export interface PsqlAnswer {
-  /** Without the empty ones. */
+  /** The lines of the output, without the empty ones. */
   readonly lines: readonly string[];
   readonly stdout: string;
 }
 
 export interface PsqlFailure extends ProgramFailure {
-  /** One line, for people. */
+  /** A one-line description of the failure, for users. */
   readonly why: string;
-  /** What was answered before. */
+  /** The lines that `psql` printed before the failure. */
   readonly lines: readonly string[];
 }
 
 export type PsqlResult = Result<PsqlAnswer, PsqlFailure>;
 
 const TOLD_CHARACTERS = 400;
-/** Of another host's answer. A history has two for each timeline. */
+/**
+ * The most lines that are collected from a session other than a local superuser's. A timeline history has two
+ * lines for each timeline.
+ */
 const LINES_MAX = 100_000;
 
-/** Not every installation has it. */
+/** Returns the path of `psql`, which not every installation has. */
 export function psqlIn(binDirectory: string): string {
   return join(binDirectory, "psql");
 }
 
-/** It never asks for a password, and reads no `psqlrc`. */
+/** Runs a script with `psql`, which never prompts for a password and reads no `psqlrc`. */
 export async function psql({ binDirectory, session, script, ...run }: PsqlRun): Promise<PsqlResult> {
   const lines: string[] = [];
   const { conninfo, environment } = loginOf(session);
@@ -82,7 +100,10 @@ export async function psql({ binDirectory, session, script, ...run }: PsqlRun): 
   return err({ ...asked.error, why: (said.trim() || asked.error.message).slice(0, TOLD_CHARACTERS), lines });
 }
 
-/** Whether the server takes sessions, if not this one. It does not while it starts or stops, which `pg_isready` tells by the SQLSTATE. */
+/**
+ * Checks whether the server accepts connections in general, even if it refuses this session's login. It
+ * accepts none while it starts or stops, which `pg_isready` recognizes by the SQLSTATE.
+ */
 export async function isAccepting(run: Pick<PsqlRun, "binDirectory" | "session"> & Limit): Promise<boolean> {
   const { conninfo = "", environment = {} } = loginOf(run.session);
   const command = [join(run.binDirectory, "pg_isready"), `--dbname=${conninfo}`];
@@ -105,7 +126,10 @@ function loginOf(session: Session): { conninfo?: string; environment?: Readonly<
   }
 }
 
-/** Also for PostgreSQL's other programs. Unlike an argument, a database's name here is never taken for a connection string. */
+/**
+ * Returns libpq's environment variables for a local session, for `psql` and PostgreSQL's other programs. A
+ * database name in `PGDATABASE`, unlike one in an argument, is never taken for a connection string.
+ */
 export function superuserEnvironment(session: SuperuserSession): Readonly<Record<string, string>> {
   const { socket, user = "postgres", database, settings } = session;
   return {

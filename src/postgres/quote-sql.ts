@@ -1,11 +1,11 @@
-/** Writes names and values from outside into SQL, so that they stay names and values. */
+/** Quotes names and values that come from outside, so that they cannot be interpreted as SQL. */
 
 import { sqlName } from "../base/sql-name.ts";
 
-/** A name, in quotes. */
+/** Quotes an SQL identifier. */
 export const identifier = sqlName;
 
-/** The form with E works with every value of `standard_conforming_strings`. */
+/** Quotes a string literal. The `E'…'` form works with every value of `standard_conforming_strings`. */
 export function literal(text: string): string {
   return `E'${text.replaceAll("\\", "\\\\").replaceAll("'", "''")}'`;
 }

@@ -2,10 +2,12 @@ import { parseIpAddress } from "../base/ip-network.ts";
 import { BRIEF_MS_MAX, runProgram } from "../system/program.ts";
 
 /**
- * Resolves a host name as libpq does, by the C library. In a process of its own: here a name server that hangs would occupy one of the few
- * threads that also read and write files, and the look-up could not be cancelled.
+ * Resolves a host name through the C library, as libpq does. It runs `getent` as a separate process. Within
+ * this process, a name server that hangs would occupy one of the few threads that also read and write files,
+ * and the lookup could not be cancelled.
  *
- * @returns its addresses, the preferred one first. Empty: this host has no `getent` to tell. Null: the name does not resolve.
+ * @returns the host's addresses, with the preferred one first. The list is empty if `getent` is not
+ * available. Null if the name does not resolve.
  */
 export async function resolveName(host: string): Promise<readonly string[] | null> {
   const asked = await runProgram({ command: ["getent", "ahosts", host], deadlineMs: BRIEF_MS_MAX });

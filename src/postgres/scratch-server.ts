@@ -1,6 +1,8 @@
 /**
- * The one way to start a PostgreSQL that is not the member's own: for a trial, a recovery, a check or an upgrade. Whatever its files say, it
- * has no TCP port, archives nothing, starts no workers and connects to nobody.
+ * The only code that starts a *scratch server*: a temporary PostgreSQL for a test, a recovery, a check or an
+ * upgrade, as opposed to the member's regular server. Whatever its files say, a scratch server has no TCP
+ * port, archives nothing, starts no background workers and connects to no other server, unless the caller's
+ * settings ask for that.
  */
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,16 +11,21 @@ import { childOf, type StartedProcess, signalProcess } from "../system/own-proce
 import { type ProgramOptions, type ProgramResult, runProgram, serverEnvironment } from "../system/program.ts";
 import type { Limit } from "../system/program-limit.ts";
 
-/** They go on the command line, where ALTER SYSTEM does not reach, and which every user of the host can read. Null: as the files say. */
+/**
+ * The settings of a scratch server. They are passed on the command line, which ALTER SYSTEM cannot override,
+ * and which every user of the host can read. Null leaves a setting as the configuration files have it.
+ */
 export type ScratchSettings = Readonly<Record<string, string | null>>;
 
+/** The default settings, which isolate a scratch server from everything else. */
 const SEALED: ScratchSettings = {
-  // Nobody reaches it. A server must listen somewhere: in its own directory nobody finds the socket, and the path is never too long.
+  // No client can reach the server. It must listen somewhere, so its socket is in its own directory, where
+  // nobody finds it and where the path is never too long.
   listen_addresses: "",
   unix_socket_directories: ".",
   external_pid_file: "scratch.pid",
   ssl: "off",
-  // It reaches nobody: subscriptions and the jobs of extensions are background workers.
+  // The server connects to nobody. Subscriptions and the jobs of extensions would run as background workers.
   max_worker_processes: "0",
   max_logical_replication_workers: "0",
   autovacuum: "off",
@@ -29,12 +36,12 @@ const SEALED: ScratchSettings = {
   archive_library: "",
   archive_cleanup_command: "",
   recovery_end_command: "",
-  // The member's own server has the memory.
+  // The host's memory is needed for the member's regular server.
   shared_buffers: "128MB",
   huge_pages: "off",
-  // Its data may become the cluster's, which `pg_rewind` needs this for.
+  // The data may become the cluster's, and `pg_rewind` then needs this setting.
   wal_log_hints: "on",
-  // Its log is read.
+  // guacamole reads the server's log, so its destination and format are fixed.
   logging_collector: "off",
   log_destination: "stderr",
   log_min_messages: "warning",
@@ -43,19 +50,25 @@ const SEALED: ScratchSettings = {
 };
 
 const POLL_MS = 100;
-/** At an immediate shutdown the postmaster kills its children after five seconds. Only a disk that hangs keeps it longer. */
+/**
+ * How long an immediate shutdown may take before the server is killed. The postmaster kills its children
+ * after five seconds, so only a disk that hangs makes it take longer.
+ */
 const QUIT_MS_MAX = 60_000;
 
 export interface Scratch extends ProgramOptions {
   readonly binDirectory: string;
   readonly dataDirectory: string;
-  /** What differs from a sealed server. */
+  /** The settings that add to or override the defaults in `SEALED`. */
   readonly settings: ScratchSettings;
-  /** Arguments that count less than `settings`. */
+  /** More arguments for `postgres`. `settings` and the defaults in `SEALED` take precedence over them. */
   readonly commandLine?: readonly string[];
 }
 
-/** Also for a program that starts such a server itself. */
+/**
+ * Returns the `-c` arguments for a scratch server. They can also be passed to a program that starts such a
+ * server itself.
+ */
 export function scratchArguments(settings: ScratchSettings): readonly string[] {
   return Object.entries({ ...SEALED, ...settings }).flatMap(([name, value]) =>
     value === null ? [] : ["-c", `${name}=${value}`],
@@ -63,9 +76,10 @@ export function scratchArguments(settings: ScratchSettings): readonly string[] {
 }
 
 /**
- * Runs a server to its end, as one in a directory without WAL comes to by itself.
+ * Runs a scratch server until it exits. A server in a directory without WAL exits by itself.
  *
- * @param statement on one line. With it the server is a single-user one, which ends any recovery, answers and shuts down.
+ * @param statement SQL on one line. If it is given, the server runs in single-user mode: it finishes any
+ * recovery, runs the statement and shuts down.
  */
 export function runScratch(scratch: Scratch & Limit, statement?: string): Promise<ProgramResult> {
   const { binDirectory, dataDirectory, settings, commandLine = [], ...run } = scratch;
@@ -75,7 +89,7 @@ export function runScratch(scratch: Scratch & Limit, statement?: string): Promis
   return runProgram({
     directory: dataDirectory,
     ...run,
-    // People drop the other two databases of initdb.
+    // Single-user mode uses `template0`, because users may have dropped `postgres` and `template1`.
     command: [join(binDirectory, "postgres"), ...(isAlone ? ["--single", ...args, "template0"] : args)],
     environment: serverEnvironment(process.env, dataDirectory),
     ...(isAlone ? { input: `${statement}\n` } : {}),
@@ -83,25 +97,28 @@ export function runScratch(scratch: Scratch & Limit, statement?: string): Promis
 }
 
 export interface ScratchServerOptions extends Scratch {
-  /** For its files and its socket. */
+  /** The directory for the server's configuration files and its socket. */
   readonly workDirectory: string;
-  /** Its files are named after it. */
+  /** The prefix of the names of the server's configuration files. */
   readonly name: string;
-  /** The text of its configuration file, which only this user reads. */
+  /** The text of the server's configuration file, which only this system user can read. */
   readonly configuration: string;
-  /** Its one rule for connections. Absent: nobody is let in. */
+  /** The only line of the server's `pg_hba.conf`. If absent, all connections are rejected. */
   readonly hba?: string;
-  /** Its output is appended there. */
+  /** The file to which the server's output is appended. */
   readonly logFile?: string;
-  /** Shuts it down at once. */
+  /** Aborting this signal shuts the server down immediately. */
   readonly signal: AbortSignal;
 }
 
-/** A server that runs until it is stopped. With `await using` it is always stopped, and its files are removed. */
+/**
+ * A scratch server that runs until it is stopped. With `await using` it is always stopped, and its
+ * configuration files are removed.
+ */
 export class ScratchServer implements AsyncDisposable {
-  /** Resolves when it has ended: with whether it did so cleanly. */
+  /** Resolves when the server has exited, with true if it shut down cleanly. */
   readonly ended: Promise<boolean>;
-  /** For a single-user server after it. */
+  /** The server's options, with which a single-user server can be run on the same data afterwards. */
   readonly scratch: Scratch & Limit;
   readonly #files: readonly string[];
   readonly #killed = new AbortController();
@@ -134,7 +151,7 @@ export class ScratchServer implements AsyncDisposable {
     }).then(({ ok }) => {
       scratch.signal.removeEventListener("abort", quit);
       this.#isRunning = false;
-      // The postmaster ends with 0 after an immediate shutdown, too.
+      // The postmaster exits with 0 after an immediate shutdown too, so the exit code is not enough.
       return ok && !scratch.signal.aborted;
     });
     if (output !== null) closeSync(output);
@@ -144,7 +161,10 @@ export class ScratchServer implements AsyncDisposable {
     return this.#isRunning;
   }
 
-  /** Waits until it accepts connections, and `isSo`. @returns false if it has ended instead. */
+  /**
+   * Waits until the server accepts connections and `isSo` returns true.
+   * @returns false if the server has exited instead.
+   */
   async untilReady(clock: Clock, isSo = () => true): Promise<boolean> {
     const file = join(this.scratch.dataDirectory, "postmaster.pid");
     const isReady = () => existsSync(file) && readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
@@ -152,7 +172,10 @@ export class ScratchServer implements AsyncDisposable {
     return this.#isRunning;
   }
 
-  /** A fast one has no deadline, because its checkpoint grows with the data. @returns whether it has ended cleanly. */
+  /**
+   * Stops the server. A fast shutdown has no deadline, because its checkpoint takes longer with more data.
+   * @returns whether the server has shut down cleanly.
+   */
   stop(mode: "fast" | "immediate"): Promise<boolean> {
     if (this.#process !== null) signalProcess(this.#process, mode === "fast" ? "SIGINT" : "SIGQUIT");
     if (mode === "fast") return this.ended;

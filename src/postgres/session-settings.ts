@@ -1,9 +1,12 @@
 /**
- * The settings of guacamole's sessions. Whatever people set in files, for a role or for a database does not end these sessions, change
- * what they read, or log them.
+ * The settings of guacamole's SQL sessions. They ensure that nothing that users set in a file, for a role or
+ * for a database can terminate these sessions, change what they read, or log them.
  */
 
-/** What writes statements down, or how long they took: the server, and extensions that are loaded or not. */
+/**
+ * The settings that turn off all logging and tracking of statements and their durations, in the server and in
+ * extensions, whether or not those are loaded.
+ */
 const UNSEEN: Readonly<Record<string, string>> = {
   track_activities: "off",
   client_min_messages: "error",
@@ -30,10 +33,10 @@ const UNSEEN: Readonly<Record<string, string>> = {
   "auto_explain.log_min_duration": "-1",
 };
 
-/** What would end a session, or have it answer with something else. */
+/** The settings that override whatever could terminate a session or change its results. */
 const UNHARMED: Readonly<Record<string, string>> = {
   role: "none",
-  // Whoever may make functions in a schema must not have them called by the superuser.
+  // A user who may create functions in some schema must not be able to make the superuser call them.
   search_path: "pg_catalog",
   statement_timeout: "0",
   lock_timeout: "0",
@@ -46,47 +49,66 @@ const UNHARMED: Readonly<Record<string, string>> = {
   exit_on_error: "off",
   standard_conforming_strings: "on",
   datestyle: "ISO, MDY",
-  // The planner overestimates queries of catalogs, and compiles for seconds what runs in milliseconds.
+  // The planner overestimates queries on catalogs, so JIT would spend seconds compiling a query that runs in
+  // milliseconds.
   jit: "off",
   max_parallel_workers_per_gather: "0",
 };
 
-/** A query that waits for a lock ends when we have given it up. Otherwise each would keep a connection. */
+/**
+ * The setting that makes a backend that waits for a lock exit once guacamole has closed the connection.
+ * Otherwise each abandoned query would occupy a connection.
+ */
 const NOT_LEFT_BEHIND: Readonly<Record<string, string>> = { client_connection_check_interval: "1000" };
 
-/** Libraries that a session would load, and may be gone. The driver leaves out what is empty, so they go as options. */
+/**
+ * The options that keep a session from preloading libraries, which may no longer be installed. They are
+ * passed as `options`, because the driver omits settings whose value is empty.
+ */
 const NOTHING_LOADED = "-c session_preload_libraries= -c local_preload_libraries=";
 
-/** The first major that has the settings below. */
+/** The first major version that has the settings in `SINCE_17`. */
 const TIMED_MAJOR = 17;
 const SINCE_17: Readonly<Record<string, string>> = { transaction_timeout: "0", event_triggers: "off" };
 
 /**
- * Settings that the superuser's session has from its very beginning, so that not even its login depends on others.
+ * Returns the settings that a superuser session passes when it connects, so that not even its login depends
+ * on what users have set.
  *
- * @param major null: not known. A server refuses a session that names what it does not have.
+ * @param major the server's major version, or null if it is not known. A server refuses a session that names
+ * a setting that it does not have.
  */
 export function superuserSession(major: number | null): Readonly<Record<string, string>> {
   const newer = major !== null && major >= TIMED_MAJOR ? SINCE_17 : {};
   return { ...UNSEEN, ...UNHARMED, ...NOT_LEFT_BEHIND, ...newer, options: NOTHING_LOADED };
 }
 
-/** After it people's own event triggers see what is done in a session of the superuser, which its login needs none of. */
+/**
+ * Returns the statement that turns event triggers on again in a superuser session, so that the users' event
+ * triggers see what the session does. They are off at first, because the login must not depend on them.
+ * Before PostgreSQL 17 the statement does nothing.
+ */
 export function eventsSeen(major: number | null): string {
   return major !== null && major >= TIMED_MAJOR ? "SET event_triggers = on" : "SELECT";
 }
 
-/** As above, for a role that may not change what is the superuser's. */
+/** Like `superuserSession`, for a role that may not change the settings that are reserved for superusers. */
 export function plainSession(major: number | null): Readonly<Record<string, string>> {
   return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? { transaction_timeout: "0" } : {}) };
 }
 
-/** For the superuser's sessions of `psql` and other programs. No event trigger fires where the major is known. */
+/**
+ * Returns the settings for the superuser sessions of `psql` and other programs. Event triggers are off if the
+ * major version is known to be 17 or later.
+ */
 export function programSession(major: number | null): Readonly<Record<string, string>> {
   return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? SINCE_17 : {}) };
 }
 
-/** For reading a server's own settings. Each setting of the session hides the server's in `pg_settings`, so it has only those that it needs. */
+/**
+ * The settings for a session that reads a server's own settings. Each session setting hides the server's
+ * value in `pg_settings`, so the list has only what is necessary.
+ */
 export const READING_SESSION: Readonly<Record<string, string>> = {
   role: "none",
   search_path: "pg_catalog",
@@ -95,7 +117,7 @@ export const READING_SESSION: Readonly<Record<string, string>> = {
   default_transaction_isolation: "read committed",
 };
 
-/** As the value of `PGOPTIONS`. */
+/** Renders settings as the value of `PGOPTIONS`. */
 export function renderOptions(settings: Readonly<Record<string, string>>): string {
   return Object.entries(settings)
     .map(([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`)
@@ -103,8 +125,9 @@ export function renderOptions(settings: Readonly<Record<string, string>>): strin
 }
 
 /**
- * Two statements to send before a query, in the same message, to a server that may be somebody else's. It may be too old to have `jit`,
- * or behind a pooler that refuses settings at login and shares its sessions. So they last for one transaction.
+ * Two statements to send before a query, in the same message, to a server that guacamole may not manage. That
+ * server may be too old to have `jit`. It may also be behind a pooler that refuses settings at login and
+ * shares its sessions, so the settings last for only one transaction.
  */
 export const GUEST_STATEMENTS = `
   SELECT pg_catalog.set_config('search_path', 'pg_catalog', true);

@@ -1,15 +1,24 @@
-/** What differs where PostgreSQL's programs are those of a container image, which `PG_MAJOR` shows: the stock image sets it. */
+/**
+ * What guacamole does differently if PostgreSQL's programs come from a container image. That case is
+ * recognized by the environment variable `PG_MAJOR`, which the official PostgreSQL image sets.
+ */
 import { whyUntested } from "../cluster/members/tested-majors.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The major of new data: the image's own, and not a newer one that was added for an upgrade. Null: the usual choice. */
+/**
+ * Returns the major version for new data: the image's own, and not a newer one that was added for an upgrade.
+ * Returns null outside an image or for an untested version, and the usual choice then applies.
+ */
 export function majorOfImage(environment: Environment): number | null {
   const named = environment["PG_MAJOR"] ?? "";
   return /^\d+$/.test(named) && whyUntested(Number(named)) === null ? Number(named) : null;
 }
 
-/** How to get the programs of `major` there, since nothing is installed in a container. Null: this is a host. */
+/**
+ * Returns the advice on how to get the programs of `major` in a container, where nothing can be installed.
+ * Returns null outside a container image.
+ */
 export function wayOutInImage(major: number, environment: Environment = process.env): string | null {
   return environment["PG_MAJOR"] === undefined
     ? null

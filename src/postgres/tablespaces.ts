@@ -1,9 +1,11 @@
 /**
- * Where the tablespaces of a data directory lie: `pg_tblspc` has a link to each, mostly to another disk.
+ * Finds the tablespaces of a data directory, and chooses and removes the directories for their copies.
+ * `pg_tblspc` has a symbolic link to each tablespace, which is usually on another disk.
  *
- * A copy of the data cannot write into the directories of what it replaces, and beside those nobody may have the right to write (they
- * are often mount points). So each copy gets a directory of its own *inside*, and its links lead there: nothing has to change places,
- * and whatever is cut short leaves the present data as it was.
+ * A copy of the data must not write into the tablespace directories of the data that it replaces. It may not
+ * be allowed to write beside them either, because they are often mount points. So each copy gets a new
+ * subdirectory *inside* the tablespace's location, and its links point there. Nothing has to be swapped, and
+ * an interrupted copy leaves the current data as it was.
  */
 import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -12,14 +14,17 @@ import { majorOfData } from "./data-directory.ts";
 
 const COPY = /^guacamole-\d+$/;
 
-/** Where each tablespace lies, links followed; one whose disk is not there is left out. */
+/**
+ * Returns the real path of each tablespace. A tablespace whose link leads nowhere, as when its disk is not
+ * mounted, is omitted.
+ */
 export function tablespacesOf(dataDirectory: string): readonly string[] {
   return linksOf(dataDirectory)
     .filter((link) => existsSync(link))
     .map((link) => realpathSync(link));
 }
 
-/** The links in `pg_tblspc`, each named by the OID of its tablespace. */
+/** Returns the symbolic links in `pg_tblspc`, each of which is named after the OID of its tablespace. */
 export function linksOf(dataDirectory: string): readonly string[] {
   const links = join(dataDirectory, "pg_tblspc");
   if (!existsSync(links)) return [];
@@ -29,11 +34,12 @@ export function linksOf(dataDirectory: string): readonly string[] {
 }
 
 /**
- * A place for a copy of a tablespace, for each location at the source. None of them exists yet: one that does may belong to data that
- * an operator keeps under another name.
+ * Chooses a directory for the copy of each tablespace location of the source. It never chooses an existing
+ * directory, because that may belong to data that an operator has retained under another name.
  *
- * @param inUse data directories whose tablespaces stay as they are, also those whose disk is not there now.
- * @param chosen places that another copy is about to make.
+ * @param inUse the data directories whose tablespaces must not be touched, including tablespaces whose disk
+ * is not mounted now.
+ * @param chosen the directories that another copy is about to create.
  */
 export function placesForCopies(
   locations: readonly string[],
@@ -51,24 +57,31 @@ export function placesForCopies(
   });
 }
 
-/** Removes the places that a copy which was cut short had chosen, but none that a data directory of `inUse` has. */
+/**
+ * Removes the directories that an interrupted copy had chosen, except those that a data directory in `inUse`
+ * links to.
+ */
 export function removeCopies(places: readonly string[], inUse: readonly string[]): void {
   const isLinked = linkedBy(inUse);
   for (const place of places)
     if (isCopy(place) && !isLinked(place)) rmSync(place, { recursive: true, force: true });
 }
 
+/** Returns a function that checks whether any of the data directories has a tablespace at a path. */
 function linkedBy(dataDirectories: readonly string[]): (place: string) => boolean {
   const named = dataDirectories.flatMap(linksOf).map((link) => resolve(dirname(link), readlinkSync(link)));
   const taken = new Set([...named, ...dataDirectories.flatMap(tablespacesOf)]);
   return (place) => taken.has(place) || (existsSync(place) && taken.has(realpathSync(place)));
 }
 
-/** Removes the tablespaces of a data directory, but none that `others` have too. What else lies on their disks stays. */
+/**
+ * Removes the tablespaces of a data directory, except those that the data directories in `others` use too.
+ * Any other files on the tablespaces' disks stay.
+ */
 export async function removeTablespaces(dataDirectory: string, others: readonly string[]): Promise<void> {
   const major = majorOfData(dataDirectory);
   const kept = new Set(others.flatMap(tablespacesOf));
-  // After an upgrade two majors share a place, and each has a directory of its own there.
+  // After a major upgrade two versions share a tablespace location, and each has its own subdirectory there.
   const shared = new Set(
     others.filter((other) => (majorOfData(other) ?? major) === major).flatMap(tablespacesOf),
   );
@@ -79,29 +92,38 @@ export async function removeTablespaces(dataDirectory: string, others: readonly 
   }
 }
 
-/** PostgreSQL keeps all of a tablespace in one directory, named after its version and the form of its catalog. */
+/**
+ * Returns the subdirectories of a tablespace location that belong to one major version. PostgreSQL stores a
+ * tablespace's files in a subdirectory that is named after the major version and the catalog version.
+ */
 export function versionDirectoriesOf(place: string, major: number | null): readonly string[] {
   return readdirSync(place)
     .filter((name) => name.startsWith(`PG_${major}_`))
     .map((name) => join(place, name));
 }
 
-/** Whether a path without links is this directory, or lies below it. */
+/** Checks whether `path`, which must contain no symbolic links, is the directory or lies below it. */
 export function isWithin(path: string, directory: string): boolean {
   return existsSync(directory) && `${path}/`.startsWith(`${realpathSync(directory)}/`);
 }
 
-/** The option with which `pg_basebackup` writes a tablespace to another place. */
+/** Returns the option with which `pg_basebackup` writes a tablespace to another directory. */
 export function mappingOption(location: string, place: string): string {
   return `--tablespace-mapping=${[location, place].map((path) => path.replaceAll("=", "\\=")).join("=")}`;
 }
 
-/** The directory that people named: a copy may have been copied again. */
+/**
+ * Returns the tablespace location that the user named, without guacamole's subdirectory for a copy. The
+ * source of a copy may itself be a copy.
+ */
 export function homeOf(location: string): string {
   return COPY.test(basename(location)) ? dirname(location) : location;
 }
 
-/** Made by us, and nothing else was put there. */
+/**
+ * Checks whether guacamole has created the directory for a copy, and nothing but PostgreSQL's subdirectories
+ * was put there.
+ */
 function isCopy(place: string): boolean {
   return (
     COPY.test(basename(place)) &&

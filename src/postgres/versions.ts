@@ -1,3 +1,4 @@
+/** Finds the PostgreSQL installations on this host, and chooses the one that suits the data. */
 import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
@@ -7,14 +8,14 @@ import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {
   readonly binDirectory: string;
-  /** For example `15.18`. */
+  /** The full version, for example `15.18`. */
   readonly version: string;
   readonly major: number;
 }
 
 const PROGRAMS = ["postgres", "initdb", "pg_basebackup", "pg_rewind", "pg_controldata"] as const;
 
-/** The programs that are missing in `binDirectory`, or cannot be executed. */
+/** Returns the required programs that are missing in `binDirectory`, or cannot be executed. */
 export function missingPrograms(binDirectory: string): readonly string[] {
   return PROGRAMS.filter((program) => !isExecutable(join(binDirectory, program)));
 }
@@ -53,7 +54,10 @@ export function inspectInstallation(binDirectory: string): Result<Installation, 
   return ok({ binDirectory, ...version });
 }
 
-/** Reads `postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)` and `19beta1`. Null for anything else. */
+/**
+ * Parses the output of `postgres --version`, such as `postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)`.
+ * The version may also be a prerelease such as `19beta1`. Returns null for any other text.
+ */
 export function parseServerVersion(
   text: string,
 ): { readonly version: string; readonly major: number } | null {
@@ -64,9 +68,11 @@ export function parseServerVersion(
 }
 
 /**
- * Finds a complete installation in the directories of Debian and Red Hat, PostgreSQL's default, and `path` (as in `$PATH`).
+ * Searches for a complete installation in the directories of Debian's and Red Hat's packages, in PostgreSQL's
+ * default directory, and in `path`, which has the form of `$PATH`.
  *
- * @param major the major version of the data, which is preferred. Null, or if it is missing: the newest that is tested.
+ * @param major the major version of the data, which is preferred. If it is null or not installed, the newest
+ * tested version is chosen.
  */
 function findInstallation(path: string, major: number | null): Result<Installation, string> {
   const candidates = [
@@ -103,10 +109,11 @@ function whyNotChosen({ major, binDirectory }: Installation, ofData: number | nu
 }
 
 /**
- * The installation in `binDirectory`, unless the data needs another major version that is installed.
+ * Returns the installation in `binDirectory`, unless the data needs another major version that is installed
+ * too.
  *
- * @param binDirectory null: the installation is found automatically.
- * @param major the major version of the data. Null: there is no data yet.
+ * @param binDirectory if null, the installation is found automatically.
+ * @param major the major version of the data, or null if there is no data yet.
  */
 export function installationOf(
   binDirectory: string | null,
@@ -114,7 +121,8 @@ export function installationOf(
   major: number | null,
 ): Result<Installation, string> {
   const named = binDirectory === null ? null : inspectInstallation(binDirectory);
-  // After a major upgrade the setting may still name /opt/postgresql/15/bin, which may be gone, for data of 18.
+  // After a major upgrade to 18, the setting may still name /opt/postgresql/15/bin, which may be gone. So the
+  // same path with the data's version is tried too.
   const beside =
     major === null ? binDirectory : (binDirectory?.replace(/\d+(?=\/bin\/?$)/, `${major}`) ?? null);
   if (

@@ -1,3 +1,11 @@
+/**
+ * Writes PostgreSQL's configuration files and TLS files from the settings that the member sends, and reverts
+ * manual changes to them.
+ *
+ * The files must never let the server receive WAL of an epoch that this member has pledged to reject. So they
+ * are rendered from the *effective* settings, which lack every WAL source once the settings' epoch is
+ * pledged. The WAL receiver's key is removed at a pledge too.
+ */
 import {
   existsSync,
   lstatSync,
@@ -68,12 +76,16 @@ import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
-/** The last settings from `configure`, and the epoch in which their primary may be followed. */
+/**
+ * The last settings that `configure` received, and the epoch in which the server may replicate from the
+ * upstream that they name.
+ */
 interface KeptSettings {
   readonly settings: ManagedSettings;
   readonly epoch: Epoch;
 }
 
+/** The result of a successful test of parameters. */
 interface Tried {
   readonly libraries?: LibraryAnswer;
 }
@@ -82,22 +94,27 @@ export interface ConfigurationOptions {
   readonly paths: StatePaths;
   readonly fencing: FencingStore;
   readonly access: AccessRules;
-  /** Lines for break-glass access, before the rules for applications. */
+  /** Returns the `pg_hba.conf` lines for break-glass access, which come before the rules for applications. */
   readonly breakGlassRules: () => readonly string[];
   /** PostgreSQL's major version. */
   readonly major: () => number;
   readonly binDirectory: () => string;
-  /** Has PostgreSQL read its files, if it runs. */
+  /** Makes PostgreSQL reload its configuration files, if it is running. */
   readonly reload: () => void;
-  /** As in `ConfigPlaces`. */
+  /**
+   * Returns whether old WAL files are retained as hard links, in which case PostgreSQL must not recycle them.
+   */
   readonly keepsOldWal: () => boolean;
   readonly superuserSystemUsers: readonly string[];
-  /** Somebody has changed a setting by hand. */
+  /** Called when somebody has changed a setting or a configuration file by hand. */
   readonly onDrift: (drift: ConfigDrift) => void;
   readonly log: Log;
 }
 
-/** PostgreSQL's configuration files and TLS files, made from the member's settings and the pledges. */
+/**
+ * PostgreSQL's configuration files and TLS files, which are derived from the member's settings and its
+ * pledges.
+ */
 export class Configuration {
   readonly guard: GuardKeeper;
   readonly base: BaseFile;
@@ -112,11 +129,15 @@ export class Configuration {
   readonly #tls: TlsFiles;
   readonly #rewritten = new Set<string>();
   #kept: KeptSettings | null;
-  /** The files contain all of the latest settings. A full disk may have prevented that. */
+  /** True if the files contain all of the latest settings. A full disk may have prevented that. */
   #isWritten = false;
-  /** The parameters in the files during a start that fails with the desired ones. */
+  /**
+   * The parameters of the last successful start, while they replace the desired ones in the files because a
+   * start with those has failed.
+   */
   #instead: { readonly parameters: Parameters } | null = null;
   #prefersSyncfs = false;
+  /** The last test of parameters in the queue. Tests run one at a time. */
   #trying: Promise<unknown> = Promise.resolve();
 
   constructor(options: ConfigurationOptions) {
@@ -128,13 +149,16 @@ export class Configuration {
     this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
     const taken = "PostgreSQL has to be configured again";
-    // Written atomically by guacamole. The next `configure` replaces a file of another version.
+    // guacamole writes this file atomically. If another release wrote it, the next `configure` replaces it.
     const read = readJsonOrWarn<KeptSettings>(options.paths.settingsFile, options.log, taken);
     this.#kept =
       read === null ? null : { ...read, settings: this.logins.withPassword(read.settings, read.epoch) };
   }
 
-  /** @returns whether anything has changed. */
+  /**
+   * Installs the certificates, and rewrites the configuration if they require that.
+   * @returns whether anything has changed.
+   */
   installCertificates(request: SupervisorRequest<"install-certificates">): boolean {
     const changed = this.#tls.install(request);
     if (changed === "configuration" && this.effective === null) this.#tls.arrange(false);
@@ -142,11 +166,15 @@ export class Configuration {
     return changed !== "nothing";
   }
 
-  /** As in `SupervisorReport`. */
+  /**
+   * The fields of `SupervisorReport` on TLS: whether there is a revocation list, and which of the user's own
+   * certificates are in use.
+   */
   get tls(): Pick<SupervisorReport, "refusesRevoked" | "ownTls"> {
     return { refusesRevoked: this.#tls.refusesRevoked, ownTls: this.#tls.inUse };
   }
 
+  /** The user's own certificates that would be in use if the rules asked members for their password. */
   get offeredTls(): OwnTlsInUse {
     return this.#tls.offered;
   }
@@ -167,7 +195,10 @@ export class Configuration {
     this.#keep(settings, epoch);
   }
 
-  /** The settings that stay start a server that follows nobody, and archives nothing. */
+  /**
+   * Erases passwords and keys from the stored settings and the files, after the member was removed. The
+   * remaining settings start a server that replicates from nobody and archives nothing.
+   */
   eraseSecrets(fromFiles: readonly string[]): void {
     for (const path of [this.#paths.startedFile, this.#paths.trialDirectory])
       rmSync(path, { recursive: true, force: true });
@@ -195,25 +226,34 @@ export class Configuration {
     this.apply();
   }
 
-  /** The settings without WAL that was pledged away. Null: there are none yet. */
+  /**
+   * The stored settings, without their WAL sources if this member has pledged to accept no more WAL of their
+   * epoch. Null if there are no settings yet.
+   */
   get effective(): ManagedSettings | null {
     if (this.#kept === null) return null;
     const { settings, epoch } = this.#kept;
     return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutSources(settings);
   }
 
-  /** Removes the keys for receiving WAL that was pledged away. It needs no disk space. */
+  /**
+   * Removes the keys with which the server could receive WAL of a pledged epoch. This needs no free disk
+   * space.
+   */
   closeUpstreams(): void {
     const settings = this.effective;
     if (settings !== null) this.#arrangeUpstreamKeys(settings);
   }
 
-  /** Identifies the desired parameters. */
+  /** The desired parameters as JSON text, for comparisons. */
   get wantedParameters(): string {
     return JSON.stringify(this.effective?.parameters ?? {});
   }
 
-  /** PostgreSQL has started with the desired parameters, so it would again. */
+  /**
+   * Records that PostgreSQL has started with the desired parameters, so that a later start can fall back to
+   * them.
+   */
   noteStarted(): void {
     const { startedFile } = this.#paths;
     const started = this.wantedParameters;
@@ -221,18 +261,25 @@ export class Configuration {
       writeDurably(startedFile, started);
   }
 
-  /** Writes the parameters of the last successful start into the files. False: there was none, or they are the same. */
+  /**
+   * Writes the parameters of the last successful start into the files. Returns false if there was no such
+   * start, or if its parameters are the desired ones.
+   */
   fallBack(): boolean {
     const parameters = this.#readStarted();
     if (parameters === null || JSON.stringify(parameters) === this.wantedParameters) return false;
-    // No start fails for want of archiving, and a drill must not get back what this host ran with before.
+    // If archiving is to be off, it stays off. No start fails because archiving is off, and a disaster
+    // recovery drill must not get back the archiving with which this host ran before.
     const isOff = this.effective?.parameters?.["archive_mode"] === "off";
     this.#instead = { parameters: isOff ? { ...parameters, archive_mode: "off" } : parameters };
     this.apply();
     return true;
   }
 
-  /** Null: PostgreSQL never started, or the file was lost, which has the same effect. */
+  /**
+   * Returns the parameters of the last successful start. Returns null if PostgreSQL has never started, or if
+   * the file was lost, which is treated the same.
+   */
   #readStarted(): Parameters | null {
     const kept = readJson(this.#paths.startedFile);
     return kept.ok ? (kept.value as Parameters | null) : null;
@@ -243,13 +290,20 @@ export class Configuration {
     this.apply();
   }
 
-  /** The settings in the present files. */
+  /**
+   * The settings that belong in the files at the moment: the effective settings, with the fallback parameters
+   * during a fallback.
+   */
   get written(): ManagedSettings | null {
     const settings = this.effective;
     return settings === null ? null : { ...settings, ...this.#instead };
   }
 
-  /** Call it before a start or a rewind, and then `apply`. @returns whether the default is `syncfs`. */
+  /**
+   * Decides whether PostgreSQL's default sync method for this data is `syncfs`. Call it before a start or a
+   * rewind, and call `apply` afterwards.
+   * @returns true for `syncfs`.
+   */
   async chooseSyncMethod(): Promise<boolean> {
     this.#prefersSyncfs = await suitsSyncfs(this.#paths.dataDirectory).catch((error: unknown) => {
       this.#options.log.info("supervisor.sync.by-file", { why: messageOf(error) });
@@ -263,12 +317,13 @@ export class Configuration {
     const settings = this.written;
     if (settings === null) return;
     this.#isWritten = false;
-    // PostgreSQL refuses a key that others may read, and volumes come with such modes.
+    // PostgreSQL refuses a key file that others may read, and volumes are mounted with such modes.
     for (const file of this.#tls.secrets) closeToOthers(file, 0o077);
     this.#arrangeUpstreamKeys(settings);
     const { superuserSystemUsers, access } = this.#options;
-    // The owner's CAs are trusted only while no rule lets a member in by its certificate alone. Without names in the map the old rule
-    // lets nobody in, should PostgreSQL not read the new ones.
+    // The user's own CAs may be trusted only while no rule admits a member by its certificate alone. So that
+    // trust is removed before the rules are written, and added only after. With passwords `pg_ident.conf`
+    // lists no members, so the old rule admits nobody if PostgreSQL fails to load the new rules.
     const asksPassword = settings.asksPassword === true;
     const memberIds = asksPassword ? [] : settings.memberIds;
     if (!asksPassword) this.#tls.arrange(false);
@@ -276,13 +331,15 @@ export class Configuration {
     this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, memberIds, access.inForce));
     if (asksPassword) this.#tls.arrange(true);
     const places = this.#places();
-    // Each process of PostgreSQL would log a missing file at each reload.
+    // The configuration includes these files, and every PostgreSQL process would log a missing one at each
+    // reload.
     for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile])
       if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
     if (settings.holdsWorkers === true) placeDecoy(places.configFile);
     this.#write(this.#paths.configFile, renderPostgresqlConf(settings, places));
     this.#isWritten = true;
-    // A restore that is still to be recovered has its target there.
+    // `postgresql.auto.conf` is not cleaned in a restored backup that is yet to be recovered, because it
+    // contains the recovery target.
     if (!existsSync(this.#paths.dataDirectory) || isToRecover(this.#paths.dataDirectory)) return;
     this.guard.keep();
     const found = cleanAutoConf(this.#paths.dataDirectory, this.#settled(settings));
@@ -292,7 +349,10 @@ export class Configuration {
     this.#options.onDrift({ place: "alter-system", names: found, isLeft: false });
   }
 
-  /** It leaves the data directory alone, which a job may just be replacing. */
+  /**
+   * Rewrites guacamole's `postgresql.conf` and reloads it, after the base file has changed. It does not touch
+   * the data directory, which a job may be replacing.
+   */
   #changeBase(): void {
     const settings = this.written;
     if (settings === null) return;
@@ -308,7 +368,10 @@ export class Configuration {
     this.#options.onDrift({ place: "file", names: [name], isLeft: false });
   }
 
-  /** Reports tolerated ALTER SYSTEM changes, each time that they change. */
+  /**
+   * Reports the managed parameters that ALTER SYSTEM overrides, if the settings tolerate that. It reports
+   * again whenever the list changes.
+   */
   tellTolerated(): void {
     const settings = this.effective;
     const names = new Set(
@@ -322,12 +385,16 @@ export class Configuration {
     this.#options.onDrift({ place: "alter-system", names: found, isLeft: true });
   }
 
-  /** Writes only the rules, and never synchronously, because the disk may hang. Without settings it does nothing. */
+  /**
+   * Writes only `pg_hba.conf`, and does so asynchronously, because the disk may hang. It does nothing if
+   * there are no settings yet.
+   */
   async applyRules(): Promise<void> {
     if (this.effective === null) return;
     const { hbaFile } = this.#paths;
     let written: string | null = null;
-    // Another write of the file may have been overtaken meanwhile.
+    // The loop repeats if the rules have changed during the write, because this write may then have replaced
+    // a newer one.
     while (written !== this.#hba()) {
       written = this.#hba();
       this.#files.expect(hbaFile, written);
@@ -347,7 +414,7 @@ export class Configuration {
     );
   }
 
-  /** What people have changed behind guacamole, as in `SupervisorReport`. */
+  /** The fields of `SupervisorReport` that describe what was changed outside guacamole. */
   get byHand(): Pick<
     SupervisorReport,
     "takenOut" | "rewritten" | "configProblem" | "debiansReach" | "altered"
@@ -364,28 +431,42 @@ export class Configuration {
     };
   }
 
-  /** Parameters that ALTER SYSTEM had changed, and that were removed since this process started. */
+  /**
+   * The parameters that ALTER SYSTEM had set, and that were removed from `postgresql.auto.conf` since this
+   * process started.
+   */
   get takenOut(): readonly string[] {
     return [...this.#takenOut].sort();
   }
 
-  /** guacamole's files that somebody had edited, and that were written again since this process started. */
+  /**
+   * The names of guacamole's files that somebody had edited, and that were rewritten since this process
+   * started.
+   */
   get rewritten(): readonly string[] {
     return [...this.#rewritten].sort();
   }
 
-  /** The hash of the settings in PostgreSQL's files. Null: there are none, or ALTER SYSTEM or an edit changes them. */
+  /**
+   * The hash of the settings in PostgreSQL's files. Null if there are no settings, if they are not completely
+   * written, or if ALTER SYSTEM or a manual edit has changed them.
+   */
   get hash(): string | null {
     const settings = this.effective;
     const isAsWanted = this.#isWritten && !this.#options.access.isOwed && !this.#files.areEdited;
     if (settings === null || !isAsWanted) return null;
-    // Also beside a running server: its WAL receiver reads the key at each connection.
+    // The modes of the keys also matter while the server runs, because its WAL receiver reads the key at each
+    // connection.
     if (this.#tls.secrets.some((file) => isOpenToOthers(file, 0o077))) return null;
     const isClean = this.#autoConf.find(this.#paths.dataDirectory, this.#settled(settings)).length === 0;
     return isClean ? hashSettings(settings) : null;
   }
 
-  /** A fence leaves a read-only default of ALTER SYSTEM in place, since the user's window must outlast the fence. */
+  /**
+   * Returns the parameters that ALTER SYSTEM must not override. While an isolated primary makes itself
+   * read-only, a user's `default_transaction_read_only = on` from ALTER SYSTEM is exempt, because the user's
+   * read-only period must outlast the isolation.
+   */
   #settled(settings: ManagedSettings): ReadonlySet<string> {
     const settled = settledSettings(settings, this.#places());
     if (settings.parameters?.[FENCE_MARK] === undefined) return settled;
@@ -393,20 +474,26 @@ export class Configuration {
     return isUsers ? settled.difference(new Set([READ_ONLY])) : settled;
   }
 
-  /** As in `SupervisorReport`. */
+  /**
+   * The host and the addresses of the upstream in the effective settings, for `SupervisorReport`. Null if
+   * there is no upstream.
+   */
   get dialled(): Pick<Upstream, "host" | "addresses"> | null {
     const { host, addresses } = this.effective?.upstream ?? {};
     return host === undefined ? null : { host, ...(addresses && { addresses }) };
   }
 
-  /** The arguments of `postgres`. @throws {RequestRefused} if nothing was configured yet. */
+  /** Returns the arguments for `postgres`. @throws {RequestRefused} if nothing was configured yet. */
   commandLine(): readonly string[] {
     const settings = this.effective;
     if (settings === null) throw unavailable("PostgreSQL is not configured yet: send `configure` first");
     return renderCommandLine(settings, this.#places());
   }
 
-  /** A configuration file for a server that `pg_upgrade` starts on other data, or with another major: it follows and awaits nobody. */
+  /**
+   * Renders a configuration file for a server that `pg_upgrade` starts on other data, or with another major
+   * version. That server has no upstream and no synchronous standbys.
+   */
   renderAlone(major: number, dataDirectory: string): string {
     const settings = this.effective;
     if (settings === null) throw unavailable("PostgreSQL is not configured yet");
@@ -416,9 +503,10 @@ export class Configuration {
   }
 
   /**
-   * Whether PostgreSQL would start with these parameters, and what its libraries then say of `names`. One check at a time.
+   * Tests whether PostgreSQL would start with these parameters, and returns what its libraries then report
+   * about the parameters in `names`. Only one test runs at a time.
    *
-   * @throws {RequestRefused} with PostgreSQL's message.
+   * @throws {RequestRefused} with PostgreSQL's message if it would not start.
    */
   try(programs: Installation, parameters: Parameters, names: readonly string[]): Promise<Tried> {
     const signal = AbortSignal.timeout(LIBRARIES_DEADLINE_MS);
@@ -427,7 +515,7 @@ export class Configuration {
     return tried;
   }
 
-  /** The same for a major of which this host has no data. */
+  /** Tests parameters like `try`, but for a major version of which this host has no data. */
   tryMajor({ binDirectory, major }: Installation, parameters: Parameters, signal: AbortSignal) {
     const tried = this.#trying.then(() => {
       const settings = { ...(this.effective ?? UNCONFIGURED), parameters };
@@ -469,15 +557,19 @@ export class Configuration {
     return asked.ok ? { libraries: asked.value } : {};
   }
 
-  /** To a server that is no member it works only within `logins.during`. */
+  /**
+   * Returns how a program connects to `source`. For a server outside the cluster, the result is usable only
+   * within `logins.during`.
+   */
   connection(source: Upstream, applicationName: string, database: string | null): ReplicationConnection {
     const files = source.outside === undefined ? this.#tls.ofMember : this.logins.ofProgram(source.outside);
     return { ...source, ...files, applicationName, database };
   }
 
   /**
-   * The WAL receiver reads its key by a name that contains the epoch. A pledge removes that name. So a WAL receiver that PostgreSQL
-   * starts a moment later with the old connection string cannot log in.
+   * Creates the link through which the WAL receiver reads its key, and removes all other such links. The
+   * link's name contains the epoch, and a pledge removes the link. So a WAL receiver that PostgreSQL starts a
+   * moment after the pledge, with the old connection string, cannot log in.
    */
   #arrangeUpstreamKeys(settings: ManagedSettings): void {
     const outside = settings.upstream?.outside;
@@ -518,7 +610,7 @@ export class Configuration {
   }
 }
 
-/** Null: there is no link. */
+/** Returns the target of a symbolic link, or null if the path is not a symbolic link. */
 function targetOf(path: string): string | null {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(path) : null;
 }

@@ -14,7 +14,7 @@ export interface CurrentTaskOptions {
   readonly programFile: string;
   readonly jobs: HostJobs;
   readonly clock: Clock;
-  /** Called at most a few times a second, and at each new phase. */
+  /** Called with the task's progress at each new phase, and otherwise at most a few times a second. */
   readonly onProgress: (work: WorkProgress) => void;
   /** Called after each task, successful or not. */
   readonly onFinished: () => void;
@@ -23,7 +23,10 @@ export interface CurrentTaskOptions {
 const PROGRESS_INTERVAL_MS = 250;
 const LOOK_MS = 1_000;
 
-/** The queue of the jobs that work on the data directory itself, with their progress. A stop or a pledge ends them, and does not wait. */
+/**
+ * The queue of the tasks that work on the data directory itself, and the progress of the running one. A stop
+ * or a pledge aborts a task, and does not wait for it.
+ */
 export class CurrentTask {
   readonly #options: CurrentTaskOptions;
   #work: WorkProgress | null = null;
@@ -32,6 +35,7 @@ export class CurrentTask {
   #queue: Promise<void> = Promise.resolve();
   readonly #preparation: HostJob<never>;
   #running: { readonly job: HostJob<unknown>; readonly epoch: Epoch | null } | null = null;
+  /** Measures for how long the task's program has made no progress. */
   #stillness: Stillness | null = null;
   #isPastReturn = false;
   #stopCount = 0;
@@ -48,19 +52,23 @@ export class CurrentTask {
     const state = processStat(stillness.pid)?.[0];
     if (state === undefined) return work;
     const nowMs = this.#options.clock.nowMs();
-    // It waits for this host's disk, as in the sync of a large file. Ending it would not end that wait.
+    // In state `D` the program is waiting for this host's disk, as in the sync of a large file. That is
+    // treated as progress, because terminating the program would not end the wait.
     if (state === "D") stillness.noteProgress(nowMs);
-    // A child of `pg_basebackup` goes on receiving WAL while the files stand still.
+    // While a clone copies files, child processes are ignored, because a child of `pg_basebackup` continues
+    // to receive WAL when the copy has stalled.
     const children = work.kind === "clone" && work.phase === "copying" ? "ignored" : "count";
     return { ...work, stillMs: stillness.stillMs(nowMs, children) };
   }
 
-  /** Whether a clone or a rewind runs, or is about to. */
+  /** Whether a clone or a rewind is running, or is about to. */
   get isReplacingData(): boolean {
     return this.#running?.epoch != null;
   }
 
-  /** How often everything was told to stop. Work that was requested before the last stop is not done any more. */
+  /**
+   * How often `stopAll` was called. Work that was requested before the last stop is no longer carried out.
+   */
   get stopCount(): number {
     return this.#stopCount;
   }
@@ -84,7 +92,10 @@ export class CurrentTask {
     this.progressed(kind, phase, null);
   }
 
-  /** Call it within `enqueue`. @param epoch whose WAL the task receives. Null: it receives none. */
+  /**
+   * Runs a task as a run of `job`. Call it within `enqueue`.
+   * @param epoch the epoch whose WAL the task receives, or null if it receives no WAL.
+   */
   run(
     epoch: Epoch | null,
     work: (program: JobProgram) => Promise<void>,
@@ -110,28 +121,37 @@ export class CurrentTask {
     });
   }
 
-  /** The work stands still when this program does. */
+  /** Measures the task's progress by the activity of this process from now on. */
   follow(pid: number): void {
     this.#stillness = new Stillness(pid, this.#options.clock.nowMs(), LOOK_MS);
   }
 
-  /** From now on an interruption leaves data that must be cloned, so only `endCopy` ends the task. */
+  /**
+   * Declares that an interruption would leave data that must be cloned. From then on only `endCopy` aborts
+   * the task.
+   */
   passPointOfNoReturn(): void {
     this.#isPastReturn = true;
   }
 
-  /** Ends the present clone or rewind. */
+  /** Aborts the running clone or rewind. */
   endCopy(): void {
     if (this.isReplacingData) this.#running?.job.abort(CANCELLED);
   }
 
-  /** Ends what can be ended. A start that waits is not made. */
+  /**
+   * Aborts the running task, unless it is past its point of no return. A start that is still queued is not
+   * carried out.
+   */
   stopAll(): void {
     this.#stopCount += 1;
     this.#interrupt();
   }
 
-  /** Ends tasks that receive WAL of `epoch` or an older one. */
+  /**
+   * Aborts the running task if it receives WAL of `epoch` or of an older epoch, unless it is past its point
+   * of no return.
+   */
   endUpTo(epoch: Epoch): void {
     if (this.#running?.epoch != null && this.#running.epoch <= epoch) this.#interrupt();
   }
@@ -159,7 +179,10 @@ export class CurrentTask {
   }
 }
 
-/** @throws {RequestRefused} with the program's message if it failed. */
+/**
+ * Requires that a program has succeeded.
+ * @throws {RequestRefused} with the program's message if it failed.
+ */
 export function requireSuccess(result: Result<unknown, ProgramFailure>): void {
   if (result.ok) return;
   const { wasCancelled, message } = result.error;

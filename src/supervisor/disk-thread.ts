@@ -1,6 +1,9 @@
 /**
- * The thread that does all of the supervisor's work on files. It may use synchronous calls, and so has no `await` between a check and its
- * effect (F1 to F3). A disk that hangs stops it, and nothing else (`supervise.ts`).
+ * The supervisor's disk thread, which does all of its work on files. The thread may use synchronous calls, so
+ * it has no `await` between a check and its effect, during which a pledge could slip in (invariants F1 to F3
+ * in `roadmap/0002-failover.md`).
+ *
+ * A disk that hangs blocks only this thread, and not the main thread (`supervise.ts`).
  */
 import { chmodSync, rmSync } from "node:fs";
 import { defined } from "../base/assert.ts";
@@ -40,10 +43,17 @@ import { Supervisor } from "./supervisor.ts";
 
 declare const self: Worker;
 
-/** Any client of this socket can make PostgreSQL load code. A member in another container connects as one of the group. */
+/**
+ * The mode of the supervisor's socket on a host. It is restrictive, because any client of the socket can make
+ * PostgreSQL load code.
+ */
 const OWNER_MODE = 0o600;
+/**
+ * The mode of the supervisor's socket in a container. The member runs in another container, and connects as a
+ * user of the same group.
+ */
 const CONTAINER_MODE = 0o660;
-/** The space in `sockaddr_un`, without the final zero. */
+/** The size of the path in `sockaddr_un`, without the terminating zero. */
 const MAX_SOCKET_PATH_BYTES = 107;
 
 type Handlers = {
@@ -52,18 +62,18 @@ type Handlers = {
 
 /** The supervisor's log. */
 export interface SupervisorLog extends Log {
-  /** From now on it carries the logs of the supervisor's programs, too. */
+  /** Starts to forward the log files of the supervisor's programs to this log. */
   readonly forwardLogs?: (paths: StatePaths) => Promise<Forwarding>;
-  /** The last line was logged. */
+  /** Called after the last line was logged. */
   readonly finish?: () => void;
 }
 
 interface Forwarding {
-  /** Passes on the last lines, within a short time. */
+  /** Forwards the remaining lines, within a short time, and stops. */
   end(): Promise<void>;
 }
 
-/** Call it once, in the entry file of the thread. */
+/** Answers the main thread's calls from now on. Call it once, in the entry file of the disk thread. */
 export function serveDiskThread(
   clock: Clock,
   openLog: (settings: SupervisorSettings) => SupervisorLog,
@@ -104,21 +114,28 @@ function tell(message: FromDiskThread): void {
   self.postMessage(JSON.stringify(message));
 }
 
+/** What the supervisor has once it holds the lock of the state directory. */
 interface Taken {
   readonly settings: SupervisorSettings;
   readonly clock: Clock;
   readonly log: SupervisorLog;
-  /** Null on a host, where logs stay in their files. */
+  /**
+   * The forwarding of the programs' logs in a container. Null on a host, where the logs stay in their files.
+   */
   readonly forwarding: Forwarding | null;
   readonly paths: StatePaths;
   readonly socketPath: string;
   readonly installation: Programs;
   readonly username: string;
   readonly lock: StateLock;
-  /** The supervisor whose place this one takes. */
+  /** The supervisor that this one replaces, if there is one. */
   readonly before: LockHolder | null;
 }
 
+/**
+ * Finds PostgreSQL's programs, and locks the state directory. If this supervisor is a replacement, it gets
+ * the lock from the running one.
+ */
 async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: SupervisorLog): Promise<Taken> {
   const { uid, username } = ownUser();
   if (uid === 0) {
@@ -144,7 +161,7 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
       `another supervisor controls ${paths.dataDirectory} already (it holds ${paths.lockFile})`,
     );
   }
-  // With these programs it would take the running server's data for a stranger's.
+  // With programs of another major version, this supervisor would treat the running server's data as foreign.
   if (!isFree && found.value.major !== major && findServer(paths.dataDirectory) !== null)
     throw new Error(
       `${found.value.binDirectory} has PostgreSQL ${found.value.major}, but the running server is ${major}: set postgres.bin-dir to that server's binaries`,
@@ -153,12 +170,13 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
   const before = isFree
     ? null
     : await takePlace({ paths, socketPath, lock, release, startedWith, hostTime: hostTime(), clock, log });
-  // This thread starts all programs, and has an environment of its own.
+  // `PATH` is set in this thread, because it starts all programs and has its own copy of the environment.
   process.env["PATH"] = pathWithOwnProgram(process.env["PATH"], settings.dataDirectory);
   try {
     if (Bun.isStandaloneExecutable) linkOwnProgram(settings.dataDirectory, process.execPath);
   } catch (error) {
-    // On a full disk PostgreSQL needs its supervisor all the more. The former link, or the rest of `PATH`, may do.
+    // This error is not fatal, because PostgreSQL needs its supervisor all the more on a full disk. The
+    // earlier link, or the rest of `PATH`, may be sufficient.
     log.warn("supervisor.program-not-linked", { message: messageOf(error) });
   }
   const installation = new Programs(found.value);
@@ -166,17 +184,19 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Su
   return { settings, clock, log, forwarding, paths, socketPath, installation, username, lock, before };
 }
 
+/** Carries out the main thread's calls, once the state directory is locked. */
 class DiskWork {
   readonly #taken: Taken;
   readonly #supervisor: Supervisor;
   readonly #memberGuard: MemberGuard | null;
   readonly #handOver: HandOver;
   readonly #watchdog: Watchdog;
-  /** The supervisor that has asked for this one's place would not feed its watchdog device. */
+  /** True if the supervisor that has asked to replace this one would not feed this one's watchdog device. */
   #dropsWatchdog = false;
   readonly #lines = new MemberLines();
   #disks: readonly DiskStatus[] = [];
   #hasListened = false;
+  /** True once a volume was found to be mounted over the state directory. */
   #isCovered = false;
 
   constructor(taken: Taken) {
@@ -213,7 +233,8 @@ class DiskWork {
     });
     this.#handOver = new HandOver(taken.lock, clock);
     this.#tellOfGrant();
-    // A killed supervisor's socket file prevents a new one. The lock shows that nobody listens on it.
+    // The socket file of a killed supervisor would prevent binding a new socket. Holding the lock proves that
+    // nobody listens on the old one.
     this.removeSocket();
   }
 
@@ -227,14 +248,16 @@ class DiskWork {
 
   listening(): null {
     const { settings, socketPath, before, installation, log } = this.#taken;
-    // Until now only its owner could connect. Another umask for the socket would hold for the files of both threads.
+    // Until this call only the socket's owner could connect. The mode is not set by a umask, because that
+    // would apply to the files of both threads.
     chmodSync(socketPath, settings.isContainer ? CONTAINER_MODE : OWNER_MODE);
     if (this.#hasListened) {
       this.#supervisor.pooler.goOn();
       return null;
     }
     this.#hasListened = true;
-    // Before the first answer: the old supervisor would not know of new pledges, and might still run.
+    // The old supervisor may still be running, and would not know of new pledges. So it is terminated before
+    // this one answers any request.
     if (before !== null) end(before);
     const { release } = settings;
     log.info("supervisor.listening", { socketPath, release, postgresVersion: installation.version });
@@ -256,7 +279,7 @@ class DiskWork {
       return request.kind === "hand-over" ? this.#handOver.answer(handled) : handled;
     };
     const response = await this.#handOver.during(request, carryOut);
-    // In a later turn, so that the answer is on its way first.
+    // This runs in a later iteration of the event loop, so that the answer is sent first.
     if (request.kind === "hand-over") setImmediate(() => this.#handOver.answered());
     return response;
   }
@@ -274,9 +297,14 @@ class DiskWork {
     return null;
   }
 
+  /**
+   * Releases the lock for the next supervisor. Resolves only if that supervisor does not come up, and this
+   * one has to continue.
+   */
   async standBy(): Promise<null> {
     void this.#supervisor.pooler.rest();
-    // PostgreSQL's lease is enforced meanwhile. The member cannot reach this process now, but does not hang.
+    // PostgreSQL's lease is still enforced during the wait. The member cannot reach this process meanwhile,
+    // so the member guard must not conclude that the member hangs.
     const wait = () => this.#handOver.untilNeeded(() => this.#memberGuard?.heard());
     await (this.#dropsWatchdog ? this.#watchdog.offDuring(wait) : wait());
     this.#taken.log.warn("supervisor.goes-on", { why: "the one that was to take its place did not come up" });
@@ -287,10 +315,11 @@ class DiskWork {
   async end(): Promise<null> {
     const { lock, log, forwarding } = this.#taken;
     const { pooler } = this.#supervisor;
-    // The next supervisor cannot find a PgBouncer whose directory is covered, and needs its port.
+    // If a volume was mounted over PgBouncer's directory, the next supervisor cannot find that PgBouncer, but
+    // needs its port. So it is stopped in that case.
     await (this.#isCovered ? pooler.stop() : pooler.rest());
     await this.#supervisor.enforceDeadlines(lock);
-    // The next supervisor may extend it.
+    // The main thread stops enforcing the lease, because the next supervisor may extend it.
     tell({ kind: "lease", lease: null });
     await this.#supervisor.close();
     await forwarding?.end();
@@ -305,8 +334,9 @@ class DiskWork {
   }
 
   /**
-   * True: the data's volume was mounted after this supervisor began. Its fencing state is not that of the data, and must not be written
-   * beside it. So it ends, and the next one reads the real one.
+   * Checks whether the data's volume was mounted over the state directory after this supervisor started, and
+   * if so makes the supervisor exit. Its fencing state is then not that of the data, and must not be written
+   * beside the data. The next supervisor reads the real state.
    */
   #endsIfCovered(): boolean {
     const { lock, paths, log } = this.#taken;

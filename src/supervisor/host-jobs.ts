@@ -1,6 +1,9 @@
 /**
- * Runs the long work of a host by the rules in `job-kinds.ts`: repeated and cancelled requests, records, left programs, claims, and the
- * wait of a new supervisor. A pledge, a promotion and a stop are no jobs, and wait for none.
+ * Runs the long work of a host, such as clones, backups and restores, by the rules in `job-kinds.ts`. Those
+ * rules cover repeated and cancelled requests, each job's record file, programs that an earlier supervisor
+ * left running, claims on shared resources, and which jobs a new supervisor waits for.
+ *
+ * A pledge, a promotion and a stop are not jobs, and never wait for one.
  */
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
@@ -14,13 +17,18 @@ import { readJson } from "./json-file.ts";
 import { endLeftProgram, jobProgram } from "./process/left-program.ts";
 import { unavailable } from "./socket/refused.ts";
 
-/** The reason in the signal of a job whose operation was cancelled. */
+/** The abort reason of a job whose operation was cancelled. */
 export const CANCELLED = new Error("it was cancelled");
+/** The abort reason of a job whose supervisor is exiting. */
 export const INTERRUPTED = new Error(
   "it was interrupted: the supervisor or its host was stopped. Begin it again",
 );
-/** Within the deadline of a request for a restore. */
+/**
+ * How long to wait for a preempted job to clean up. It must be shorter than the deadline of a request for a
+ * restore.
+ */
 const GIVES_WAY_MS_MAX = 40_000;
+/** How long an exiting supervisor waits for a job whose `atExit` rule is `abort`. */
 const EXIT_MS_MAX = 2_000;
 
 interface Host {
@@ -38,9 +46,12 @@ interface Run {
 /** All jobs of one supervisor. */
 export class HostJobs {
   readonly host: Host;
-  /** Operations: the request for one may come after its cancellation. */
+  /**
+   * The ids of cancelled operations. They are remembered because the request for an operation may arrive
+   * after its cancellation.
+   */
   readonly cancelled = new Set<string | undefined>();
-  /** Aborted when the jobs are closed. The next supervisor may own the records from then on. */
+  /** Aborted when `close` has finished. From then on the record files may belong to the next supervisor. */
   readonly exit = new AbortController();
   readonly #jobs = new Map<JobKind, { readonly job: HostJob<unknown>; readonly recover: () => void }>();
 
@@ -48,7 +59,11 @@ export class HostJobs {
     this.host = host;
   }
 
-  /** @param recover completes or undoes the work of an earlier supervisor, whose programs are ended by then. */
+  /**
+   * Creates the job of one kind.
+   * @param recover completes or undoes the work of an earlier supervisor, whose programs have been terminated
+   * by then.
+   */
   add<Stored = never>(kind: JobKind, recover: () => void = () => undefined): HostJob<Stored> {
     const job = new HostJob<Stored>(kind, this);
     this.#jobs.set(kind, { job, recover });
@@ -59,7 +74,10 @@ export class HostJobs {
     return [...this.#jobs.values()].map(({ job }) => job);
   }
 
-  /** Call it before a server is looked for. */
+  /**
+   * Terminates the programs that an earlier supervisor left running, and recovers each job. Call it before
+   * searching for a running server.
+   */
   recover(): void {
     for (const job of this.#all) job.endLeftProgram();
     for (const kind of Object.keys(JOBS) as JobKind[]) this.#jobs.get(kind)?.recover();
@@ -70,7 +88,7 @@ export class HostJobs {
     for (const job of this.#all) if (job.operationId === operationId) job.abort(CANCELLED);
   }
 
-  /** Resolves when the present run of this kind is over. */
+  /** Resolves when the current run of this kind of job has finished. */
   async ended(kind: JobKind): Promise<void> {
     await this.#jobs.get(kind)?.job.ended();
   }
@@ -79,7 +97,10 @@ export class HostJobs {
     return this.#all.find((job) => job.isRunning && job.rules.claims?.includes(claim));
   }
 
-  /** Ends the jobs that have borrowed a claim of this kind. Resolves when they have cleaned up, unless their disk hangs. */
+  /**
+   * Aborts the jobs that have borrowed any of the claims that this kind of job holds. Resolves when they have
+   * cleaned up, or after a timeout if their disk hangs.
+   */
   async makeRoomFor(kind: JobKind): Promise<void> {
     const { claims = [], doing }: JobRules = JOBS[kind];
     const borrowers = this.#all.filter(({ rules }) => claims.some((claim) => claim === rules.borrows));
@@ -87,7 +108,10 @@ export class HostJobs {
     await Promise.all(borrowers.map((job) => job.ended(GIVES_WAY_MS_MAX)));
   }
 
-  /** The work that a new supervisor would lose, as a clause. Null: there is none. */
+  /**
+   * A clause that describes the work that would be lost if the supervisor were replaced now. Null if there is
+   * no such work.
+   */
   get busy(): string | null {
     const job = this.#all.find((each) => each.isWorthWaitingFor);
     if (job === undefined) return null;
@@ -95,7 +119,11 @@ export class HostJobs {
     return operationId === undefined ? rules.doing : `${rules.doing} (operation ${operationId})`;
   }
 
-  /** @param queued the tasks that wait for their turn, which still write records. */
+  /**
+   * Aborts or awaits each job according to its `atExit` rule.
+   * @param queued resolves when the queued tasks have finished. They still write record files, so they are
+   * awaited too.
+   */
   async close(queued: Promise<void>): Promise<void> {
     const ending = this.#all.filter(({ rules }) => rules.atExit !== "leave");
     for (const job of ending) if (job.rules.atExit !== "wait") job.abort(INTERRUPTED);
@@ -105,22 +133,30 @@ export class HostJobs {
   }
 }
 
-/** One kind of job, with its record and its present run. */
+/** One kind of job, with its record file and its current run. */
 export class HostJob<Stored> {
   readonly kind: JobKind;
   readonly rules: JobRules;
-  /** Why the record could not be read. Null: it could, or there was none. */
+  /** Why the record file could not be read. Null if it was read, or did not exist. */
   readonly damage: string | null = null;
-  /** The record. An assignment changes only the memory, as for progress. */
+  /**
+   * The job's record. Assigning to this field changes only the copy in memory, which is enough for progress.
+   */
   stored: Stored | null = null;
-  /** The run waits for an answer that may never come. */
+  /**
+   * True while the run waits for an answer that may never come, so that a new supervisor does not wait for
+   * the run.
+   */
   isWaiting = false;
   readonly #jobs: HostJobs;
   readonly #file: string;
   readonly #programFile: string;
   #run: Run | null = null;
 
-  /** @throws {Error} if its record is damaged, and that is fatal. */
+  /**
+   * Reads the job's record file.
+   * @throws {Error} if the file is damaged, and the job's rules make that fatal.
+   */
   constructor(kind: JobKind, jobs: HostJobs) {
     this.kind = kind;
     this.rules = JOBS[kind];
@@ -137,7 +173,11 @@ export class HostJob<Stored> {
     }
   }
 
-  /** Durably, before the step that the record announces. Null removes it. @throws errors of the disk, and nothing has changed then. */
+  /**
+   * Writes the record durably, or removes it if `stored` is null. Call it before the step that the record
+   * announces.
+   * @throws errors of the disk, in which case the record has not changed.
+   */
   save(stored: Stored | null): void {
     this.#jobs.exit.signal.throwIfAborted();
     if (stored === null) removeDurably(this.#file);
@@ -145,7 +185,10 @@ export class HostJob<Stored> {
     this.stored = stored;
   }
 
-  /** A result is reported on a full disk, too. The next supervisor then finds an interrupted run. */
+  /**
+   * Like `save`, but only logs an error, so that the result is reported even if the disk is full. The next
+   * supervisor then finds the record of an interrupted run.
+   */
   saveResult(stored: Stored): void {
     this.stored = stored;
     try {
@@ -156,8 +199,9 @@ export class HostJob<Stored> {
   }
 
   /**
-   * @param isRecorded the record is of this very request.
-   * @returns false for a request that is repeated, as by a new leader.
+   * Decides whether a request starts a new run.
+   * @param isRecorded whether the job's record belongs to this very request.
+   * @returns false for a repeated request, such as one from a new leader.
    * @throws {RequestRefused} if the job must not run.
    */
   admit(operationId: string | undefined, isRecorded: boolean): boolean {
@@ -171,7 +215,10 @@ export class HostJob<Stored> {
     return true;
   }
 
-  /** The job runs until `work` has settled, so that includes its cleaning up. */
+  /**
+   * Runs `work` after the previous run has finished. The job is running until `work` has settled, which
+   * includes its cleanup.
+   */
   async run<T>(operationId: string | undefined, work: (stop: AbortController) => Promise<T>): Promise<T> {
     const [before, ended] = [this.#run, Promise.withResolvers<void>()];
     const run = { operationId, stop: new AbortController(), ended: ended.promise };
@@ -200,28 +247,35 @@ export class HostJob<Stored> {
     return this.#run?.operationId;
   }
 
-  /** An aborted run has nothing to lose, and may hang on its storage for ever. */
+  /**
+   * Whether a new supervisor should wait for the current run. An aborted run is not waited for, because it
+   * has nothing to lose, and may hang on its storage forever.
+   */
   get isWorthWaitingFor(): boolean {
     return this.#run?.stop.signal.aborted === false && !this.isWaiting && !this.rules.isExpendable;
   }
 
-  /** The first reason stays. */
+  /** Aborts the current run. If the run was aborted before, the first reason remains. */
   abort(reason: Error): void {
     this.#run?.stop.abort(reason);
   }
 
-  /** Resolves when the present run is over, or after `waitMs`. */
+  /** Resolves when the current run has finished, or after `waitMs` at the latest. */
   async ended(waitMs: number | null = null): Promise<void> {
     if (this.#run === null || waitMs === null) return this.#run?.ended;
     const waiting = within(this.#run.ended, waitMs, { clock: this.#jobs.host.clock, what: this.kind });
     await waiting.catch((error: unknown) => this.#warn("not-ended", error));
   }
 
-  /** For `runProgram`. @param signal that of the present run. */
+  /**
+   * Returns the options for `runProgram` that record the program as this job's.
+   * @param signal the abort signal of the current run.
+   */
   program(signal: AbortSignal): JobProgram {
     return jobProgram(this.#programFile, signal, this.#jobs.host.log);
   }
 
+  /** Terminates this job's program, if an earlier supervisor has left it running. */
   endLeftProgram(): void {
     endLeftProgram(this.#programFile, this.#jobs.host.log);
   }

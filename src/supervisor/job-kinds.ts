@@ -1,36 +1,59 @@
 /**
- * The long work of a host, and the rules by which `host-jobs.ts` runs each kind. A new supervisor recovers the kinds in this order.
+ * The kinds of long work on a host, and the rules by which `host-jobs.ts` runs each. A new supervisor
+ * recovers the kinds in the order of `JOBS`.
  *
- * The class of a job gets its `HostJob` from `jobs.add(kind, recover)`. For a request it calls `admit`, `save` and `start`, and at the end
- * `saveResult`: see `backup/rehearsing.ts`.
+ * The class that implements a job gets its `HostJob` from `jobs.add(kind, recover)`. For a request it calls
+ * `admit`, `save` and `start`, and at the end `saveResult`. `backup/rehearsing.ts` is an example.
  */
 
-/** `spare-room`: the disk space beside the data. `backups`: none may be removed. `repository`: pgBackRest's lock. */
+/**
+ * A resource that a job can claim:
+ * - `spare-room` is the free disk space beside the data.
+ * - `backups` means that no backup may be removed.
+ * - `repository` is pgBackRest's lock.
+ */
 export type HostClaim = "spare-room" | "backups" | "repository";
 
 export interface JobRules {
-  /** A clause for refusals, and for the warning about a supervisor that is not replaced. */
+  /**
+   * A clause that says what the job is doing. It is used in refusals, and in the warning about a supervisor
+   * that cannot be replaced yet.
+   */
   readonly doing: string;
-  /** Held during a run. Several jobs may hold the same claim. */
+  /** The claims that the job holds while it runs. Several jobs may hold the same claim. */
   readonly claims?: readonly HostClaim[];
-  /** The job is refused while another holds this claim, and ended when another takes it. */
+  /**
+   * A claim that the job uses only while no other job holds it. The job is refused while another job holds
+   * the claim, and is aborted when another job takes it.
+   */
   readonly borrows?: HostClaim;
-  /** A run waits for the one before it. Otherwise it is refused. */
+  /** If set, a new run waits for the previous one. Otherwise a new run is refused while one is running. */
   readonly isQueued?: true;
-  /** Its sender repeats an interrupted run, so a new supervisor does not wait for it. */
+  /** Set if the requester repeats an interrupted run, so that a new supervisor need not wait for the job. */
   readonly isExpendable?: true;
-  /** Absent: `KIND.json`. A damaged record is logged with the assumption `taken`, or prevents the start with the reason `fatal`. */
+  /**
+   * The job's record file, which is `KIND.json` by default. If the file is damaged and `fatal` is set, the
+   * supervisor does not start, and gives `fatal` as the reason. Otherwise it logs the damage, with `taken` as
+   * what it assumes instead.
+   */
   readonly record?: { readonly file: string; readonly taken?: string; readonly fatal?: string };
-  /** In the state directory: names the job's program (`HostJob.program`), which the next supervisor ends. */
+  /**
+   * The file in the state directory that identifies the job's running program (`HostJob.program`), so that
+   * the next supervisor can terminate it.
+   */
   readonly programFile: string;
-  /** When the supervisor ends. `abort` waits only for a moment, since a storage may hang. `leave` is like a crash. */
+  /**
+   * What happens to a running job when the supervisor exits. `abort` waits only briefly after aborting,
+   * because the storage may hang. `leave` neither aborts nor waits, as in a crash.
+   */
   readonly atExit: "abort" | "abort-and-wait" | "wait" | "leave";
 }
 
+/** The rules that all jobs of `CurrentTask` share. */
 const OF_TASK = { isQueued: true, programFile: "program.json", atExit: "abort-and-wait" } as const;
 
 export const JOBS = {
-  /** Initdb, a takeover, fetching WAL, a start. */
+  /** This job covers initdb, an adoption, fetching WAL, and a start of PostgreSQL. */
   preparation: { ...OF_TASK, doing: "PostgreSQL is being prepared or started" },
   upgrade: {
     doing: "a step of the major upgrade runs",
@@ -62,14 +85,14 @@ export const JOBS = {
     claims: ["spare-room", "backups"],
     record: { file: "clone-complete.json", taken: "the member must be cloned again" },
   },
-  // Half a rewind leaves data that must be cloned.
+  // A rewind is awaited at exit, because an interrupted rewind leaves data that must be cloned.
   rewind: { ...OF_TASK, doing: "this member is being rewound", atExit: "wait" },
   restore: {
     doing: "a restore is under way on this host",
     claims: ["spare-room", "backups"],
     record: { file: "restore.json", taken: "no restore was begun" },
     programFile: "restore-program.json",
-    // The next supervisor continues the recovery of data that somebody has brought.
+    // The next supervisor continues the recovery of data that somebody has put there by hand.
     atExit: "leave",
   },
   rehearsal: {

@@ -6,8 +6,9 @@ import { err, ok, type Result } from "../base/result.ts";
 import { isMissing } from "../disk/missing.ts";
 
 /**
- * The contents of one of guacamole's files. Null: it does not exist. The error says what is wrong: after a power failure a file that
- * was not synced can be empty or full of zeros, and the caller must know what that means.
+ * Reads one of guacamole's JSON files. The value is null if the file does not exist, and the error describes
+ * a file that cannot be read or parsed. After a power failure a file that was not synced can be empty or full
+ * of zeros, and the caller must decide what that means.
  */
 export function readJson(file: string): Result<unknown, string> {
   try {
@@ -18,7 +19,10 @@ export function readJson(file: string): Result<unknown, string> {
   }
 }
 
-/** For a file that counts as missing if it is damaged. @param taken what is assumed then, for the log. */
+/**
+ * Like `readJson`, but logs a damaged file and treats it as missing.
+ * @param taken what is assumed if the file is damaged, for the log.
+ */
 export function readJsonOrWarn<Contents>(file: string, log: Log, taken: string): Contents | null {
   const read = readJson(file);
   if (read.ok) return read.value as Contents | null;

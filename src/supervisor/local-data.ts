@@ -1,3 +1,11 @@
+/**
+ * What the supervisor knows about the member's data directory: its contents, its control file, its timelines,
+ * and whether it can be trusted.
+ *
+ * There are two reasons not to trust the data. *Distrusted* data is inconsistent, as after an interrupted
+ * rewind, and only a clone can repair it. *Other* data belongs to this cluster, but is not the data that the
+ * member had, as when somebody has restored a backup by hand.
+ */
 import { existsSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
@@ -33,20 +41,24 @@ import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
-/** The contents of the file that marks a damaged data directory. */
+/** The contents of the marker file of a data directory that only a clone can repair. */
 interface DistrustMark {
   readonly reason: string;
   readonly directory: DataDirectory;
 }
 
-/** Data of this cluster that is not what the member had. */
+/** Data of this cluster that is not the data that the member had, as after a restore by hand. */
 export interface Other extends OtherData {
   readonly found: FoundData;
   readonly clusterId: ClusterId;
 }
 
+/** How many saved copies of diverged WAL are retained. */
 const FORKS_KEPT = 3;
-/** For a history file whose number is not the next, as after a recovery that passed over numbers in the archive. */
+/**
+ * How often `pg_wal` is listed again. Only a listing finds a history file whose timeline is not the next
+ * number, as after a recovery that skipped the numbers that are taken in the archive.
+ */
 const LIST_EVERY_MS = 1_000;
 
 export interface LocalDataOptions {
@@ -62,10 +74,17 @@ export class LocalData {
   readonly #options: LocalDataOptions;
   readonly #paths: StatePaths;
   #needsClone: string | null;
-  /** Also while it is being read, so that callers share one run of `pg_controldata`. */
+  /**
+   * The cached read of the control file. It is cached as a promise, so that concurrent callers share one run
+   * of `pg_controldata`.
+   */
   #control: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
   #isControlInDoubt = false;
   #mark: { readonly key: string; readonly mark: string } | null = null;
+  /**
+   * The newest timeline with a history file when `pg_wal` was last listed, and the postmaster that was
+   * running then.
+   */
   #listed: {
     readonly pid: number;
     readonly atMs: number;
@@ -73,14 +92,18 @@ export class LocalData {
   } | null = null;
   #noted: NotedData | null;
   #confirmed: Position | null;
-  /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
+  /**
+   * The latest verdict of `data-watch.ts` that the data is not what the member had. It is not stored on disk.
+   * Null if the data is the member's, or there is no data.
+   */
   other: Other | null = null;
 
   constructor(options: LocalDataOptions) {
     this.#options = options;
     this.#paths = options.paths;
     const noted = readJson(options.paths.notedDataFile);
-    // Not synced. Without it, other data that somebody has put there is taken for this member's.
+    // This file is not synced, so it may be damaged. Without it, other data that somebody has put into the
+    // directory is taken for this member's.
     this.#noted = noted.ok ? (noted.value as NotedData | null) : null;
     this.#confirmed = readJsonOrWarn<Position>(
       options.paths.confirmedWalFile,
@@ -93,12 +116,15 @@ export class LocalData {
       options.log.warn("supervisor.file.damaged", { message: mark.error, taken: this.#needsClone });
   }
 
-  /** Why only a clone can repair this directory. Null: it is not so. */
+  /** Why only a clone can repair the data directory. Null if no clone is needed. */
   get needsClone(): string | null {
     return this.other === null ? this.#needsClone : null;
   }
 
-  /** Only a clone can repair the present data. False also where somebody has put other data in its place. */
+  /**
+   * Whether the data that is in the directory now is the data that only a clone can repair. It is false if
+   * somebody has since replaced that data.
+   */
   get isDistrusted(): boolean {
     const { distrustedFile } = this.#paths;
     if (this.#needsClone === null) return false;
@@ -106,38 +132,52 @@ export class LocalData {
     return readFileSync(distrustedFile).equals(readFileSync(this.#controlFile));
   }
 
-  /** Durably marks the directory as damaged, whatever happens to this process. */
+  /**
+   * Durably writes the marker file that says that only a clone can repair the directory, so that this is
+   * known even if this process dies.
+   */
   distrust(reason: string, directory: DataDirectory): void {
     const mark: DistrustMark = { reason, directory };
     writeDurably(this.#paths.rewindMarkFile, `${JSON.stringify(mark)}\n`);
     this.#keepControlFile();
   }
 
-  /** As a hard link, since a rewind writes this file in place. */
+  /**
+   * Retains the control file of the distrusted data, so that `isDistrusted` can recognize that data. It is a
+   * hard link and not a copy, because a rewind overwrites the control file in place.
+   */
   #keepControlFile(): void {
     const { distrustedFile } = this.#paths;
-    // What was distrusted is being removed already.
+    // Without a control file, the distrusted data is already being removed.
     if (!existsSync(this.#controlFile)) return;
     rmSync(distrustedFile, { force: true });
     try {
       linkSync(this.#controlFile, distrustedFile);
     } catch (error) {
-      // Then a backup that somebody restores there by hand is replaced, too.
+      // Without the link all data in the directory is distrusted, so a clone would also replace a backup that
+      // somebody restores there by hand.
       this.#options.log.info("supervisor.data.not-pinned", { why: messageOf(error) });
     }
   }
 
-  /** Like `distrust`, but also reports it at once, not only in the next supervisor. */
+  /**
+   * Like `distrust`, but this supervisor also reports the need for a clone at once. After `distrust`, only
+   * the next supervisor would.
+   */
   giveUpOn(reason: string, directory: DataDirectory): void {
     this.#needsClone = reason;
     this.other = null;
-    // This comes last because it fails on a disk that a rewind has filled. The mark from before that rewind stands then.
+    // The write comes last, because it fails on a disk that a rewind has filled. The marker file from before
+    // that rewind then remains valid.
     this.distrust(reason, directory);
   }
 
-  /** The data is complete again, and other data than before. */
+  /**
+   * Declares that the data is consistent again. The data differs from before, so everything that was recorded
+   * about the earlier data is discarded.
+   */
   trust(): void {
-    // Other data can have a timeline with the same number and beginning.
+    // The new data can have a different timeline with the same number and the same switch point.
     this.#mark = null;
     this.#needsClone = null;
     this.other = null;
@@ -149,7 +189,10 @@ export class LocalData {
     rmSync(this.#paths.distrustedFile, { force: true });
   }
 
-  /** What the data was when it was looked at last (`data-watch.ts`). Null: that says nothing of the present data. */
+  /**
+   * What `data-watch.ts` recorded about the data at its last check. Null if there is no record that applies
+   * to the current data.
+   */
   get noted(): NotedData | null {
     return this.#noted;
   }
@@ -161,37 +204,49 @@ export class LocalData {
     this.#noted = noted;
   }
 
-  /** As `confirmedWal` in the supervisor's report. */
+  /**
+   * How far this data had confirmed WAL when some of that WAL was last found to be damaged, or null. It is
+   * reported as `confirmedWal`.
+   */
   get confirmed(): Position | null {
     return this.other === null ? this.#confirmed : null;
   }
 
-  /** Call it for a standby with damaged WAL. A restart makes PostgreSQL forget how far it has confirmed WAL, and take the damage for the end. */
+  /**
+   * Records how far a standby with damaged WAL has confirmed WAL to the primary. After a restart PostgreSQL
+   * has forgotten that position, and takes the damage for the end of the WAL.
+   */
   noteConfirmed(position: Position): void {
     if (this.#confirmed !== null && comparePositions(position, this.#confirmed) <= 0) return;
     this.#confirmed = position;
     try {
       writeDurably(this.#paths.confirmedWalFile, `${JSON.stringify(position)}\n`);
     } catch (error) {
-      // The damage has to be reported on a full disk, too.
+      // The error is only logged, because the damage has to be reported even if the disk is full.
       this.#options.log.warn("supervisor.wal.damage-not-noted", { why: messageOf(error) });
     }
   }
 
-  /** Before a recovery writes into the tablespaces of data that is away. */
+  /**
+   * Records that the member's earlier data is no longer intact. Call it before a recovery writes into the
+   * tablespaces of data that was moved out of the data directory.
+   */
   noteOverwritten(): void {
     if (this.#noted === null) return;
     this.#noted = { ...this.#noted, isOverwritten: true };
     writeDurably(this.#paths.notedDataFile, `${JSON.stringify(this.#noted)}\n`);
   }
 
-  /** Durably: after a crash the present data would not be recognised by it. */
+  /**
+   * Removes the record of the data. The removal is durable, because a record that reappeared after a crash
+   * would not match the current data.
+   */
   forgetNoted(): void {
     this.#noted = null;
     removeDurably(this.#paths.notedDataFile);
   }
 
-  /** The control file may have changed. */
+  /** Makes the next `readControl` check the control file again. Call it when the file may have changed. */
   forgetControl(): void {
     this.#isControlInDoubt = true;
   }
@@ -201,23 +256,33 @@ export class LocalData {
     const { dataDirectory } = this.#paths;
     const inspect = () => inspectDataDirectory(dataDirectory, installation.major);
     const first = inspect();
-    // A person who restores by hand may bring data of another major than this host had guessed.
+    // Somebody who restores by hand may bring data of another major version than the one that this host had
+    // guessed.
     const contents = first.kind === "foreign" && installation.follow(dataDirectory) ? inspect() : first;
-    // A backup from before guacamole came has no marker.
+    // A backup from before the cluster was adopted has no marker file, so it is recognized by its system
+    // identifier.
     const isUnmarked = contents.kind === "foreign" && contents.systemIdentifier !== undefined;
     return isUnmarked && contents.systemIdentifier === this.other?.found.systemIdentifier
       ? { kind: "ours", clusterId: this.other.clusterId }
       : contents;
   }
 
-  /** Before other data is started or put aside. The reason goes into its own marker, and so goes away with it. */
+  /**
+   * Records in the data's own marker file why it is not the member's data, if a start could erase the
+   * evidence. So the reason moves and disappears together with the data. Call it before such data is started
+   * or moved aside.
+   */
   markOther(): void {
     const { other } = this;
     if (other?.isFading === true)
       markDataDirectory(this.#paths.dataDirectory, other.clusterId, { foundBy: other.why });
   }
 
-  /** @throws {RequestRefused} if the data is not what the member had. */
+  /**
+   * Refuses a request if the data is not what the member had.
+   * @param what the start of the refusal's message.
+   * @throws {RequestRefused}
+   */
   refuseOther(what: string): void {
     if (this.other !== null) throw unavailable(`${what}: ${this.other.why}`);
   }
@@ -229,7 +294,10 @@ export class LocalData {
     throw unavailable(`there is no data in ${this.#paths.dataDirectory} to ${what}`);
   }
 
-  /** A copy takes the place of the directory by renaming it. @throws {RequestRefused} if a disk is mounted there or below. */
+  /**
+   * Requires that the data directory can be renamed, which is how a copy replaces it.
+   * @throws {RequestRefused} if a file system is mounted on the directory or below it.
+   */
   requireRenamable(): void {
     const { dataDirectory } = this.#paths;
     const [mounted] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
@@ -257,8 +325,9 @@ export class LocalData {
   }
 
   /**
-   * A foreign server is not stopped, and no pledge is given for it. @throws {RequestRefused} if another PostgreSQL works in the
-   * directory.
+   * Refuses a request while a foreign PostgreSQL runs in the data directory. Such a server is never stopped,
+   * and no pledge is given for it.
+   * @throws {RequestRefused}
    */
   refuseStranger(): void {
     const pid = this.#options.postmaster.strangerPid;
@@ -280,7 +349,8 @@ export class LocalData {
     const contents = this.contents();
     if (contents.kind === "absent") return contents;
     const control = contents.kind === "ours" ? await this.readControl() : null;
-    // A half-rewound directory can look like anything, so its earlier state is reported beside `needsClone`.
+    // A half-rewound directory can look like anything, so the state from before the rewind is reported
+    // together with `needsClone`.
     if (control === null && mark !== null) return mark.directory;
     if (contents.kind === "foreign") {
       const { detail, systemIdentifier } = contents;
@@ -307,18 +377,22 @@ export class LocalData {
     };
   }
 
-  /** Copies the WAL after a fork aside, before a rewind or a clone removes it. @returns the directory. */
+  /**
+   * Saves the diverged WAL that follows the position, before a rewind or a clone removes it.
+   * @returns the directory with the saved WAL.
+   */
   async keepFork({ timeline, lsn }: Position, care?: ForkCare): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
     const form = formOf(await this.requireControl());
     const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
-    // This server may have left that timeline sooner than the other did.
+    // This server may have left that timeline at an earlier LSN than the server from which it diverges.
     const own = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
     const forkLsn = Math.min(
       fromLsn,
       own.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
     ) as Lsn;
-    // The restartpoint of a stop may have removed it since the member looked.
+    // The restartpoint of a shutdown may have removed the start of the diverged WAL since the member checked
+    // for it.
     if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0))
       throw unavailable(
         `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole site set --anew' discards the data of all members, and clones the source again`,
@@ -327,14 +401,21 @@ export class LocalData {
     return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...keeping });
   }
 
-  /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */
+  /**
+   * Returns the timeline history. While PostgreSQL runs, its control file lags behind a promotion, so the
+   * newest history file is used instead of `timeline`.
+   */
   history(timeline: TimelineId): Pick<SupervisorReport, "ancestors" | "ancestorsOf"> {
     const { dataDirectory } = this.#paths;
     const ancestorsOf = this.#newestHistory() ?? timeline;
     return { ancestors: readAncestors(dataDirectory, ancestorsOf), ancestorsOf };
   }
 
-  /** Of a running server. A failover has many looks, so thousands of files are not listed at each: PostgreSQL counts timelines up. */
+  /**
+   * Returns the newest timeline that has a history file, or null if no server is running. A failover asks for
+   * this often, so the thousands of files in `pg_wal` are not listed each time. In between only the next
+   * number is checked, because PostgreSQL numbers timelines consecutively.
+   */
   #newestHistory(): TimelineId | null {
     const { postmaster, clock } = this.#options;
     const { dataDirectory } = this.#paths;
@@ -348,7 +429,11 @@ export class LocalData {
     return this.#listed.newest;
   }
 
-  /** As in `SupervisorLook`, for the timeline of this history. It is read once for this data. */
+  /**
+   * Returns the value that distinguishes the timeline `ancestorsOf` from others with the same number
+   * (`postgres/wal/timeline-mark.ts`), or null if it is not known. It is read from the WAL once, and then
+   * cached.
+   */
   async timelineMark({
     ancestors,
     ancestorsOf,
@@ -370,8 +455,9 @@ export class LocalData {
   }
 
   /**
-   * Call it before PostgreSQL reads its WAL files: at a start, at the end of a recovery, and for a rewind. Then it finds all WAL that
-   * it had (F1).
+   * Completes the first WAL segment of a timeline from the file of its parent timeline, if it was only partly
+   * received, so that PostgreSQL finds all WAL that it had (invariant F1). Call it before PostgreSQL reads
+   * its WAL files: at a start, at the end of a recovery, and for a rewind.
    *
    * @throws errors of the file system.
    */
@@ -388,8 +474,8 @@ export class LocalData {
   }
 
   /**
-   * The control file, read once while PostgreSQL runs (SQL knows better then), and otherwise after each change. Null: it cannot be
-   * read.
+   * Returns the contents of the control file, or null if it cannot be read. While PostgreSQL runs the file is
+   * read only once, because SQL has more recent values. Otherwise it is read again after each change.
    */
   async readControl(): Promise<ControlData | null> {
     const { postmaster, installation, log } = this.#options;
@@ -406,14 +492,17 @@ export class LocalData {
       if (this.#control === control) this.#control = null;
       throw error;
     });
-    // If the file has changed meanwhile, it is read again next time.
+    // If the file has changed during the read, the result is not cached.
     const isOutdated = !read.ok || (!isCurrent && this.#controlKey() !== key);
     if (isOutdated && this.#control === control) this.#control = null;
     if (!read.ok) log.warn("supervisor.control-data.unreadable", { message: read.error });
     return read.ok ? read.value : null;
   }
 
-  /** As `readControl`. @throws {RequestRefused} if it cannot be read. */
+  /**
+   * Like `readControl`, for a control file that must be readable.
+   * @throws {RequestRefused} if it cannot be read.
+   */
   async requireControl(): Promise<ControlData> {
     const control = await this.readControl();
     if (control === null) throw unavailable("pg_controldata cannot read the data directory");
@@ -424,7 +513,10 @@ export class LocalData {
     return join(this.#paths.dataDirectory, "global", "pg_control");
   }
 
-  /** Its content: the time of a change is too coarse to tell two changes apart. */
+  /**
+   * Returns the cache key for the control file, which is its whole content. The modification time is too
+   * coarse to distinguish two changes.
+   */
   #controlKey(): string {
     try {
       return readFileSync(this.#controlFile, "latin1");
@@ -438,7 +530,10 @@ export class LocalData {
   }
 }
 
-/** A damaged marker still says that the directory is incomplete. */
+/**
+ * Returns the reason for a clone if the marker file is damaged. Even a damaged marker file means that the
+ * directory is inconsistent.
+ */
 function whyDistrusted(error: string): string {
   return `${error}; that file marks the data directory as inconsistent`;
 }

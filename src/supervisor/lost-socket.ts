@@ -1,16 +1,19 @@
-/** Cleaners of temporary files remove Unix sockets. PostgreSQL does not notice, and makes its socket only when it starts. */
+/**
+ * Detects that PostgreSQL's Unix socket is gone. Programs that clean up temporary files remove sockets.
+ * PostgreSQL does not notice that, and creates its socket only when it starts.
+ */
 import { accessSync, constants, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ServerPlace } from "../cluster/managed-settings.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 
-/** Null: the socket that the server has made is there. */
+/** Returns the refusal that describes the missing socket, or null if the server's socket exists. */
 export function lostSocket({
   socketDirectory: directory,
   port,
 }: Pick<ServerPlace, "socketDirectory" | "port">): Refusal | null {
   const path = join(directory, `.s.PGSQL.${port}`);
-  // A name in the abstract namespace is no file.
+  // A socket in the abstract namespace has no file.
   if (directory.startsWith("@") || existsSync(path)) return null;
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);

@@ -1,13 +1,23 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { writeWhole } from "../disk/durable-file.ts";
 
-/** Files that only guacamole writes, and whether somebody has edited them. They are read only if they have changed. */
+/**
+ * Writes the files that only guacamole may change, and detects whether somebody else has edited them. To
+ * detect edits, a file is read only if its `stat` has changed.
+ */
 export class OwnFiles {
-  /** The newest text first. The previous one is kept only until the newest is written. */
+  /**
+   * The texts that each file may legitimately have, with the newest first. Earlier texts are retained only
+   * until the newest is written.
+   */
   readonly #texts = new Map<string, readonly string[]>();
+  /** The inode, times and size that each file had when its text was last found to be unedited. */
   readonly #seen = new Map<string, string>();
 
-  /** Writes the file unless it has this text. @returns whether somebody else has changed it since the last write. */
+  /**
+   * Writes the file, unless it already has this text.
+   * @returns whether somebody else has changed the file since the last write.
+   */
   write(file: string, text: string): boolean {
     const wasEdited = this.#isEdited(file);
     if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeWhole(file, text, 0o600);
@@ -15,7 +25,10 @@ export class OwnFiles {
     return wasEdited;
   }
 
-  /** The file will be written asynchronously. Until then it has the previous text. */
+  /**
+   * Announces an asynchronous write of the file. Until `noteWritten` is called, neither the previous text nor
+   * the new one is taken for an edit.
+   */
   expect(file: string, text: string): void {
     this.#texts.set(file, [text, ...(this.#texts.get(file) ?? [])]);
   }
@@ -24,7 +37,7 @@ export class OwnFiles {
     this.#texts.set(file, [text]);
   }
 
-  /** Somebody has edited one of the files. */
+  /** Whether somebody has edited any of the files. */
   get areEdited(): boolean {
     return [...this.#texts.keys()].some((file) => this.#isEdited(file));
   }

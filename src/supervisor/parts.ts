@@ -9,7 +9,7 @@ import type { Postmaster } from "./postmaster.ts";
 import type { Programs } from "./programs.ts";
 import type { StatePaths } from "./state-directory.ts";
 
-/** What the supervisor gives to each job and to each handler of a message. */
+/** The supervisor's components, which it passes to each job and to each message handler. */
 export interface Parts {
   readonly paths: StatePaths;
   readonly installation: Programs;
@@ -19,7 +19,10 @@ export interface Parts {
   readonly postmaster: Postmaster;
   readonly jobs: HostJobs;
   readonly task: CurrentTask;
-  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
+  /**
+   * Stops the standby that runs on this host.
+   * @throws {RequestRefused} if the server is a primary, whose data is never replaced.
+   */
   readonly endStandby: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;

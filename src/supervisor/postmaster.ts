@@ -1,3 +1,13 @@
+/**
+ * Controls the postmaster of one data directory: starts it, finds it again after a restart of the supervisor,
+ * notices its exit within milliseconds, and stops it.
+ *
+ * The postmaster is detached, so it keeps running when the supervisor exits. Process ids are reused, so a
+ * process is recognized as this server's by its working directory, and never by its id alone.
+ *
+ * A stop is complete only when every process of the server is gone, because only then can no more commits be
+ * acknowledged.
+ */
 import { closeSync, existsSync, openSync, readFileSync, readSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
@@ -45,24 +55,31 @@ import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
 export interface RunningPostmaster {
   readonly pid: number;
   readonly startedAtMs: number;
-  /** With the id it names one process for ever, however often ids are used again. Null: it was gone too soon to ask. */
+  /**
+   * The process's start time in clock ticks. Together with the process id it identifies one process, however
+   * often ids are reused. Null if the process exited before this could be read.
+   */
   readonly startTicks: number | null;
 }
 
 export interface PostmasterExit {
   readonly code: number | null;
   readonly signal: string | null;
-  /** The error in its log that has ended it. Never rejects. */
+  /** The error in the server's log that made it exit. The promise never rejects. */
   readonly cause: Promise<{ readonly fatal?: string }>;
-  /** We asked for it. */
+  /** True if the supervisor had asked the server to stop. */
   readonly wasStopped: boolean;
-  /** It never came as far as its data: its configuration or its host ended it. */
+  /**
+   * True if the server exited before it opened its data, so that its configuration or its host is the cause.
+   */
   readonly isBeforeData: boolean;
 }
 
 export interface StartFailure {
   readonly message: string;
-  /** As in `PostmasterExit`. */
+  /**
+   * True if the server exited before it opened its data, so that its configuration or its host is the cause.
+   */
   readonly isBeforeData: boolean;
 }
 
@@ -71,57 +88,74 @@ export interface PostmasterOptions {
   readonly logFile: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Told of a start before any file is touched, and of an end together with `onExited`. */
+  /**
+   * Called with the postmaster as soon as it was started or found, before any further file is touched. Called
+   * with null when it has exited, together with `onExited`.
+   */
   readonly onServer?: (server: StartedProcess | null) => void;
-  /** Absent: they are taken to work. */
+  /** Returns the status of the disks. If absent, the disks are assumed to work. */
   readonly disks?: () => readonly DiskStatus[];
-  /** A fast stop has got more time. */
+  /** Called when a fast shutdown has made progress, and so was given more time. */
   readonly onStopAdvances?: (() => void) | undefined;
-  /** As `hasSentAll` in `Headway`. */
+  /**
+   * Called when the shutdown checkpoint is written, and the WAL senders of all members have exited
+   * (`hasSentAll` in `Headway`).
+   */
   readonly onSentAll?: () => void;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
-  /** A server that was started here has its sockets, and has written `postmaster.opts`. */
+  /**
+   * Called when a server that this supervisor started has bound its sockets, and has written
+   * `postmaster.opts`.
+   */
   readonly onListening?: () => void;
   readonly onExited: (exit: PostmasterExit) => void;
 }
 
-/** How often a stranger that was told to end is looked at. */
+/** How often to check whether a foreign server has exited after it was asked to shut down. */
 const STRANGER_END_MS = 20;
 const POLL_MS = 3;
 const STRANGER_LOOK_MS = 250;
 const STOP_LOOK_MS = 150;
-/** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
+/** The time allowed from the spawn until the sockets are bound. PostgreSQL usually needs about 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
 const LOG_TAIL_BYTES = 32_768;
-/** How long the logging collector gets to write what a server said last. Its file is read for as long again, since its disk may hang. */
+/**
+ * How long the logging collector gets to write the last messages of a server that has exited. Reading its
+ * file has the same time limit, because its disk may hang.
+ */
 const COLLECTOR_MS = 250;
-/** Modes with which PostgreSQL does not start: its group may only read, and others may do nothing. */
+/**
+ * The mode bits of a data directory with which PostgreSQL does not start: the group must not write, and
+ * others must have no access.
+ */
 const MODE_REFUSED = 0o027;
 const NOTHING_SAID = "no reason was found in its log file; check log_destination for where it logs";
 
+/** The running postmaster, with the state that is needed to signal and watch it. */
 interface Held extends RunningPostmaster {
-  /** Null: it was gone too soon to ask. */
+  /**
+   * The handle through which the process is signalled. Null if the process exited before it could be
+   * identified.
+   */
   readonly own: OwnProcess | null;
   readonly ended: PromiseWithResolvers<void>;
   readonly headway: HeadwayWatch | null;
 }
 
-/**
- * One PostgreSQL server process of one data directory: starts it, finds it again, sees it end within milliseconds, ends
- * it. It is detached: it lives on when this process ends.
- */
+/** The postmaster of one data directory, whether this supervisor or an earlier one has started it. */
 export class Postmaster {
-  /** `pg_upgrade` starts and stops a server of its own on this data. */
+  /** True while `pg_upgrade` starts and stops its own server on this data. `adopt` ignores that server. */
   isLent = false;
   readonly #options: PostmasterOptions;
   #running: Held | null = null;
-  /** Ends the watch of a postmaster that is not our child. */
+  /** Stops watching for the exit of a postmaster that is not a child of this process. */
   #unwatch: (() => void) | null = null;
   #isStopping = false;
-  /** The stop that goes on while it advances. */
+  /** The fast shutdown in progress, if its deadline is extended for as long as it makes progress. */
   #patientStop: FastStop | null = null;
   #isReloadOwed = false;
+  /** The offset in the log file from which on the messages are taken to be the current server's. */
   #logStart = 0;
   #place: { readonly of: Held; readonly at: ServerPlace | null } | null = null;
 
@@ -135,7 +169,10 @@ export class Postmaster {
     return { pid, startedAtMs, startTicks };
   }
 
-  /** Where the running server listens, whatever the settings say by now. Null: it has made no Unix socket. */
+  /**
+   * Where the running server listens according to `postmaster.pid`, which may differ from the current
+   * settings. Null if no server runs, or it has not created a Unix socket.
+   */
   get place(): ServerPlace | null {
     const running = this.#running;
     if (running === null) return null;
@@ -146,13 +183,17 @@ export class Postmaster {
     return this.#place?.at ?? null;
   }
 
-  /** Every process of the server that runs, itself among them. */
+  /** Returns all processes of the running server, including the postmaster. */
   processes(): readonly OwnProcess[] {
     const own = this.#running?.own ?? null;
     return own === null ? [] : allPostgresIn(own.directory);
   }
 
-  /** @param work null: only a stop is told of. @returns null if nothing is watched. */
+  /**
+   * Returns whether the server's long work is making progress.
+   * @param work the work to check. If it is null, only a shutdown in progress is reported.
+   * @returns null if nothing is being watched.
+   */
   headway(work: WatchedWork | null): Headway | null {
     const [watch, stop] = [this.#running?.headway ?? null, this.#patientStop];
     if (watch === null || (work === null && stop === null)) return null;
@@ -165,7 +206,9 @@ export class Postmaster {
     };
   }
 
-  /** As in `FastStop`. */
+  /**
+   * True once, during the shutdown of the host, every process that could commit has exited (see `FastStop`).
+   */
   get commitsNoMore(): boolean {
     return this.#patientStop?.commitsNoMore === true;
   }
@@ -176,10 +219,12 @@ export class Postmaster {
     const directory = ownDirectory(this.#options.dataDirectory);
     const file = readPidFile(this.#options.dataDirectory);
     if (file === null || directory === null) return;
-    // The file may have been written in another PID namespace: only where a process works says that it is the one.
+    // The pid file may have been written in another PID namespace. Only the working directory proves that the
+    // process with this id belongs to this server.
     const own = postgresIn(directory, file.pid);
     if (own === null) return;
-    // The id may have been given to a backend of a postmaster that is gone: only a parentless one is the postmaster.
+    // The id may have been reused for a backend, after its postmaster exited. The process is the postmaster
+    // only if its parent is not a process of this server.
     const parent = parentOf(file.pid);
     if (parent !== null && postgresIn(directory, parent) !== null) return;
     const { startTicks } = own;
@@ -190,10 +235,11 @@ export class Postmaster {
   }
 
   /**
-   * Starts PostgreSQL as a standby and waits until its process runs with its sockets bound (not until it takes
-   * connections). `isWanted` is asked last thing before the spawn: a stop may have come in between.
+   * Starts PostgreSQL, by default as a standby. It waits until the process has bound its sockets, and not
+   * until it accepts connections.
    *
-   * @param role `primary` only for the very primary that has ended cleanly (`restarting.ts`).
+   * @param isWanted is called just before the spawn, because a stop may have been requested meanwhile.
+   * @param role `primary` is only for a primary that has just shut down cleanly (`restarting.ts`).
    */
   async start(
     command: readonly string[],
@@ -216,7 +262,8 @@ export class Postmaster {
       this.#options.log.warn("supervisor.data-directory.closed", { to: "others" });
     removeStalePidFile(dataDirectory);
     forgetReachedData(dataDirectory);
-    // PostgreSQL removes the list of its collector's files too, but a start may fail before that.
+    // PostgreSQL also removes `current_logfiles`, the list of its logging collector's files, but a start may
+    // fail before that.
     for (const name of ["promote", "recovery.signal", "current_logfiles"])
       rmSync(join(dataDirectory, name), { force: true });
     if (role === "primary") removeStandbySignal(dataDirectory);
@@ -250,7 +297,8 @@ export class Postmaster {
       }
       await clock.sleep(POLL_MS);
     }
-    // It removes left-over temporary files before it says that it listens, and after a crash there may be very many.
+    // The server is still starting. PostgreSQL removes leftover temporary files before it reports that it
+    // listens, and after a crash there may be very many.
     if (hasReachedData(dataDirectory)) return ok(undefined);
     return err({
       message: `PostgreSQL did not start listening within ${START_DEADLINE_MS / 1_000} s: ${saidOf(this.#logTail())}`,
@@ -259,10 +307,13 @@ export class Postmaster {
   }
 
   /**
-   * Ends PostgreSQL, every process of it. Resolves once all are gone: from then on nothing is acknowledged here.
+   * Stops PostgreSQL, and resolves once all its processes are gone. From then on this host acknowledges
+   * nothing.
    *
-   * @param immediateMs how long an immediate stop that follows a fast one may take before it becomes a kill.
-   * @returns false if processes do not end even when killed (the kernel holds them).
+   * @param immediateMs how long the immediate shutdown that follows a failed fast one may take before the
+   * server is killed.
+   * @returns false if processes remain: the kernel holds them even after SIGKILL, or they belong to a foreign
+   * server.
    */
   async stop(
     mode: "fast" | "immediate",
@@ -273,11 +324,12 @@ export class Postmaster {
     const { deadlineMs, whileAdvancing } = stopLimit;
     this.adopt();
     const running = this.#running;
-    // It may have been moved with its server: then both are cleared, the one that it has and the one that is there now.
+    // The data directory may have been moved while its server was running. So processes are killed both in
+    // the server's directory and in the one that is at the path now.
     const directories = new Set([running?.own?.directory, ownDirectory(this.#options.dataDirectory)]);
     if (running !== null) {
       this.#isStopping = true;
-      // One that is stopped by a signal hears no other; its children end with it.
+      // A postmaster that is suspended by a signal reacts only to SIGKILL. Its children exit with it.
       const isFrozen = processState(running.pid) === "stopped";
       if (isFrozen) this.#options.log.warn("supervisor.stop.escalated", { to: "kill", why: "frozen" });
       if (isFrozen || mode === "immediate") this.#signal(isFrozen ? "SIGKILL" : "SIGQUIT");
@@ -302,8 +354,8 @@ export class Postmaster {
   }
 
   /**
-   * A PostgreSQL that works in the place for ours, on data that does not carry our mark: somebody else's, which is left alone. Null:
-   * there is none.
+   * The process id of a foreign PostgreSQL, which runs at the data directory's path on data without
+   * guacamole's marker file. Such a server is left alone. Null if there is none.
    */
   get strangerPid(): number | null {
     const { dataDirectory } = this.#options;
@@ -313,9 +365,10 @@ export class Postmaster {
   }
 
   /**
-   * Ends such a server cleanly: its data is about to become this cluster's. It is never killed.
+   * Asks a foreign server for a fast shutdown, because its data is about to be adopted into this cluster. The
+   * server is never killed.
    *
-   * @returns false if it still runs after the deadline.
+   * @returns false if the server still runs after the deadline.
    */
   async endStranger(deadlineMs: number): Promise<boolean> {
     const { dataDirectory, clock } = this.#options;
@@ -331,17 +384,21 @@ export class Postmaster {
     return true;
   }
 
-  /** Has PostgreSQL read its settings again. False: it does not run. */
+  /** Makes PostgreSQL reload its configuration. Returns false if it is not running. */
   reload(): boolean {
     if (this.#running === null) return false;
-    // A process that has not come as far as its own handlers is *ended* by this signal. Its pid file says that it has; until
-    // then the reload is owed, since it may have read its settings already.
+    // SIGHUP *terminates* a postmaster that has not installed its signal handlers yet. Its pid file shows
+    // that it has. Until then the reload is deferred, and not dropped, because the postmaster may have read
+    // its settings already.
     if (this.#hasHandlers()) this.#signal("SIGHUP");
     else this.#isReloadOwed = true;
     return true;
   }
 
-  /** Has a standby look for the promote file. False: it does not run, or not far enough to look. */
+  /**
+   * Signals a standby to check for the file `promote`. Returns false if the server is not running, or has not
+   * installed its signal handlers yet.
+   */
   tellToPromote(): boolean {
     if (this.#running === null || !this.#hasHandlers()) return false;
     this.#signal("SIGUSR1");
@@ -358,21 +415,25 @@ export class Postmaster {
   }
 
   /**
-   * Ends the walreceiver directly. The startup process, which normally does that after a reload, may be busy (a recovery
-   * conflict) for as long as `max_standby_streaming_delay`, while the walreceiver goes on acknowledging.
+   * Terminates the WAL receiver directly. The startup process normally does that after a reload. But a
+   * recovery conflict may keep it busy for as long as `max_standby_streaming_delay`, while the WAL receiver
+   * continues to acknowledge WAL.
    */
   endWalReceiver(clusterName: string): void {
     const postmaster = this.#running?.own ?? null;
     if (postmaster === null) return;
     const title = `postgres: ${clusterName}: walreceiver`;
-    // By the title first: a standby may have thousands of sessions.
+    // The process title is checked first, because a standby may have thousands of sessions.
     for (const pid of childIdsOf(postmaster.pid) ?? this.processes().map((own) => own.pid)) {
       const own = processTitle(pid)?.startsWith(title) ? postgresIn(postmaster.directory, pid) : null;
       if (own !== null) signalOwn(own, "SIGTERM");
     }
   }
 
-  /** As the message `disconnect-clients` says. */
+  /**
+   * Closes the client connections of these backends, and leaves their processes running. If the host does not
+   * allow that, the backend is terminated.
+   */
   disconnectClients(pids: readonly number[]): void {
     const postmaster = this.#running?.own ?? null;
     if (postmaster === null) return;
@@ -382,13 +443,15 @@ export class Postmaster {
     }
   }
 
-  /** @returns how many connections were ended. */
+  /** Terminates the backends whose login has stalled. @returns how many there were. */
   endStalledLogins(): number {
     const postmaster = this.#running?.own ?? null;
     return postmaster === null ? 0 : endStalledLogins(postmaster);
   }
 
-  /** What the walreceiver's title says of it; null: there is none. */
+  /**
+   * Returns the WAL receiver's status according to its process title, or null if there is no WAL receiver.
+   */
   walReceiverStatus(): string | null {
     for (const { pid } of this.processes()) {
       const [, doing] = /^postgres: (?:.*: )?walreceiver(.*)$/.exec(processTitle(pid) ?? "") ?? [];
@@ -397,7 +460,7 @@ export class Postmaster {
     return null;
   }
 
-  /** Stops watching; PostgreSQL lives on. */
+  /** Stops watching the postmaster, which keeps running. */
   release(): void {
     this.#unwatch?.();
     this.#unwatch = null;
@@ -419,7 +482,8 @@ export class Postmaster {
     this.release();
     this.#running = null;
     const isBeforeData = !hasReachedData(this.#options.dataDirectory);
-    // No error has ended a server that was shut down or killed, and a failover must not wait for its log.
+    // The log is read only after a failure. A server that was shut down or killed did not exit because of an
+    // error, and a failover must not wait for its log.
     const hasFailed = !this.#isStopping && code !== 0 && signal !== "SIGKILL";
     const log = hasFailed ? this.#messages(code !== null) : Promise.resolve([]);
     const cause = log.then((messages) => fatalIn(messages, running.pid));
@@ -454,7 +518,12 @@ export class Postmaster {
     return withinOr(hasEnded, durationMs, this.#options.clock, () => false);
   }
 
-  /** Children outlive a killed postmaster for a moment, and one that is busy for longer. No new server beside them. */
+  /**
+   * Kills the PostgreSQL processes that remain in the directories, and waits until they are gone. Children
+   * outlive a killed postmaster for a moment, or longer if they are busy, and no new server may start beside
+   * them.
+   * @returns false if some remain at the deadline.
+   */
   async #clear(directories: readonly DirectoryId[]): Promise<boolean> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + KILL_DEADLINE_MS;
@@ -468,7 +537,11 @@ export class Postmaster {
     return false;
   }
 
-  /** A server that is not ours is not ended. While it runs there, the directory is not reported as idle. */
+  /**
+   * Waits for a foreign server to exit, without signalling it. While such a server runs, the data directory
+   * must not be reported as unused.
+   * @returns false if it still runs at the deadline.
+   */
   async #strangerEnds(): Promise<boolean> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + KILL_DEADLINE_MS;
@@ -480,9 +553,11 @@ export class Postmaster {
   }
 
   /**
-   * From the files of the logging collector, or else from the server's own output.
+   * Returns the server's last messages from the logging collector's files, or else from the server's standard
+   * error.
    *
-   * @param awaitsCollector the server has ended its other processes, so the collector ends soon.
+   * @param awaitsCollector whether to wait briefly for the collector to exit. It exits soon if the postmaster
+   * has terminated its other children.
    */
   async #messages(awaitsCollector: boolean): Promise<readonly Message[]> {
     const { dataDirectory, clock, log } = this.#options;
@@ -501,7 +576,7 @@ export class Postmaster {
   #logTail(): string {
     const { logFile } = this.#options;
     const size = fileSize(logFile);
-    // It was emptied meanwhile, where it is shorter than it was.
+    // If the log file is shorter than it was at the server's start, it has been truncated meanwhile.
     const start = this.#logStart > size ? 0 : this.#logStart;
     const from = Math.max(start, size - LOG_TAIL_BYTES);
     if (size <= from) return "";
@@ -515,7 +590,10 @@ export class Postmaster {
   }
 }
 
-/** In the locale C, translated messages lose every letter that ASCII lacks. On a host without C.UTF-8 PostgreSQL falls back to it. */
+/**
+ * The locale variables that keep the server's log readable. With the character type C, translated messages
+ * lose every letter that is not ASCII. On a host without C.UTF-8, PostgreSQL falls back to C.
+ */
 const READABLE_LOG = { LC_ALL: "", LC_CTYPE: "C.UTF-8", LC_COLLATE: "C", LC_MESSAGES: "C" };
 
 function spawnDetached(
@@ -525,7 +603,8 @@ function spawnDetached(
   onExit: (code: number | null, signal: string | null) => void,
 ): Result<number, string> {
   try {
-    // It works there later in any case; from its first moment on the next supervisor knows it by that.
+    // The postmaster would change into the data directory later anyway. Starting it there lets the next
+    // supervisor recognize it by its working directory from its first moment on.
     const child = startDaemon(command, {
       output,
       directory,
@@ -542,17 +621,18 @@ function spawnDetached(
 interface PidFile {
   readonly pid: number;
   readonly startedAtMs: number;
-  /** The server has bound its sockets: it wrote its status. */
+  /** True if the file has its status line, which the server writes after it has bound its sockets. */
   readonly hasSockets: boolean;
-  /** Null: it has no Unix socket. */
+  /** The directory and the port of the server's Unix socket. Null if the server has none. */
   readonly socket: { readonly directory: string; readonly port: number } | null;
-  /** The same, with the first address on which it listens. */
+  /** Like `socket`, together with the first TCP address on which the server listens. */
   readonly place: ServerPlace | null;
 }
 
 /**
- * Reads `postmaster.pid`: id, directory, start, port, socket directory, address, shared memory, status. The lock beside a Unix
- * socket begins in the same way.
+ * Parses `postmaster.pid`. Its lines are the process id, the data directory, the start time, the port, the
+ * socket directory, the listen address, the shared memory key and the status. The lock file beside a Unix
+ * socket starts with the same lines.
  */
 export function parsePidFile(text: string): PidFile | null {
   const lines = text.split("\n").map((line) => line.trim());
@@ -568,12 +648,15 @@ export function parsePidFile(text: string): PidFile | null {
   };
 }
 
-/** The postmaster of a data directory, by its pid file. Null: there is none, or the file is damaged. */
+/** Reads a data directory's `postmaster.pid`. Returns null if the file is missing or damaged. */
 export function readPidFile(dataDirectory: string): PidFile | null {
   return readLock(join(dataDirectory, "postmaster.pid"));
 }
 
-/** The server that runs on a cluster's data, for a process that is not its supervisor. Null: there is none, or this user cannot see it. */
+/**
+ * Finds the server that runs on a cluster's data, for a process other than its supervisor. Returns null if
+ * there is no such server, or this user cannot see it.
+ */
 export function findServer(
   dataDirectory: string,
 ): { readonly pid: number; readonly place: ServerPlace } | null {
@@ -593,9 +676,13 @@ function readLock(file: string): PidFile | null {
 }
 
 /**
- * PostgreSQL refuses to start while a left-over file names a process that is there, even if it is another program by now
- * (ids are reused soon in a container), or dead and not buried yet. We know better: no `postgres` process works in the
- * directory. Of a process that we may not look into we do not: then PostgreSQL judges.
+ * Removes a leftover `postmaster.pid`, and the lock file of its socket. PostgreSQL refuses to start while
+ * such a file names an existing process, even if that is a zombie or another program (a container reuses
+ * process ids quickly).
+ *
+ * The caller has established that no `postgres` process runs in the directory. That is not certain for a
+ * process whose working directory this user may not read, so in that case the files stay, and PostgreSQL
+ * decides.
  */
 function removeStalePidFile(dataDirectory: string): void {
   const file = readPidFile(dataDirectory);
@@ -604,7 +691,8 @@ function removeStalePidFile(dataDirectory: string): void {
   const socketLockFile = socket === null ? null : join(socket.directory, `.s.PGSQL.${socket.port}.lock`);
   if (processState(pid) !== null && workingDirectoryOf(pid) === null) return;
   const lock = socketLockFile === null ? null : readLock(socketLockFile);
-  // The process that has the id by now may be a PostgreSQL on that socket, too: then its lock has another start time.
+  // The process that has this id now may be another PostgreSQL on the same socket. Its lock file would have a
+  // different start time.
   if (socketLockFile !== null && lock?.pid === pid && lock.startedAtMs === startedAtMs)
     rmSync(socketLockFile, { force: true });
   rmSync(join(dataDirectory, "postmaster.pid"), { force: true });

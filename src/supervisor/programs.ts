@@ -3,10 +3,16 @@ import { majorOfData } from "../postgres/data-directory.ts";
 import { wayOutInImage } from "../postgres/stock-image.ts";
 import { type Installation, installationOf } from "../postgres/versions.ts";
 
-/** PostgreSQL's programs, of the major that the data is: where several are installed, another clone may need others. */
+/**
+ * The installation of PostgreSQL whose major version matches the data. If several versions are installed, the
+ * choice can change, as when a clone brings data of another version.
+ */
 export class Programs implements Installation {
   #chosen: Installation;
-  /** The last search has not found this major. A search runs programs, so not every look at the data repeats it. */
+  /**
+   * The major version that the last search did not find. A search runs programs, so it is not repeated at
+   * every check of the data.
+   */
   #missing: number | null = null;
 
   constructor(chosen: Installation) {
@@ -25,7 +31,10 @@ export class Programs implements Installation {
     return this.#chosen.major;
   }
 
-  /** Those that can copy a server of `major`, and run the copy. The error says what to install. */
+  /**
+   * Returns the installation that can copy a server of `major`, and run the copy. The error says what to
+   * install.
+   */
   ofMajor(major: number): Result<Installation, string> {
     const found = installationOf(this.binDirectory, process.env["PATH"] ?? "", major);
     const isFound = found.ok && found.value.major === major;
@@ -38,10 +47,11 @@ export class Programs implements Installation {
   }
 
   /**
-   * Those that read a backup or its copy, whichever this host runs: without data, its choice is a guess. If the directory names no major,
-   * the checks that follow say what is wrong with it.
+   * Returns the installation that can read a backup or its copy. It may differ from this host's choice, which
+   * is only a guess on a host without data. If the directory names no major version, the host's choice is
+   * returned, and later checks report what is wrong with the directory.
    *
-   * @throws {Error} if they are not installed.
+   * @throws {Error} if the backup's major version is not installed.
    */
   ofBackup(directory: string): Installation {
     const major = majorOfData(directory) ?? this.major;
@@ -54,13 +64,20 @@ export class Programs implements Installation {
     );
   }
 
-  /** A host without data may have chosen another major than that of a server which is to be taken over. */
+  /**
+   * Returns the installation with which to test parameters: that of `major` if it is installed, and the
+   * current one otherwise. A host without data may have chosen another major version than that of a server
+   * that is to be adopted.
+   */
   toTry(major: number | null = null): Installation {
     const found = major === null ? null : this.ofMajor(major);
     return found?.ok === true ? found.value : this;
   }
 
-  /** Other data stands there than when they were chosen. @returns whether they have changed. */
+  /**
+   * Switches to the installation that matches the data, after other data was put into the directory.
+   * @returns whether the installation has changed.
+   */
   follow(dataDirectory: string): boolean {
     const major = majorOfData(dataDirectory);
     if (major === null || major === this.major || major === this.#missing) return false;

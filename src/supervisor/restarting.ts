@@ -19,17 +19,19 @@ type RestartRequest = Extract<MachineRequest, { kind: "restart-in-place" }>;
 export interface RestartingParts extends Parts {
   readonly starting: Starting;
   readonly leases: LeaseKeeper;
-  /** Rejects unless the data is fit for a start. */
+  /** Rejects unless the data is fit to be started. */
   readonly beforeStart: () => Promise<void>;
 }
 
 /**
- * Shuts a primary down cleanly, unless it has ended so already, and starts it again as primary of the same epoch: the only start that is not
- * one of a standby.
+ * Restarts a primary in place: shuts it down cleanly, unless that has happened already, and starts it again
+ * as the primary of the same epoch. This is the only case in which a member's server does not start as a
+ * standby.
  *
- * It is as safe as a primary that was frozen for a while. If the epoch has ended meanwhile, there is either a pledge here, which
- * prevents the start, or there are pledges elsewhere, so that its commits are not acknowledged. The primary must never acknowledge with
- * fewer standbys than before, so its configuration does not change meanwhile.
+ * The restart is as safe as a primary that was frozen for a while. If the epoch has ended meanwhile, either
+ * this member has pledged, which prevents the start, or the standbys have pledged, so that no commit is
+ * acknowledged. The primary must never acknowledge commits with fewer standbys than before, so its
+ * configuration must not change during the restart.
  */
 export class Restarting {
   readonly #parts: RestartingParts;
@@ -40,18 +42,26 @@ export class Restarting {
     this.#parts = parts;
   }
 
-  /** Between shutdown and start the configuration must not change. */
+  /**
+   * Whether a restart is in progress. The configuration must not change between the shutdown and the start.
+   */
   get isUnderWay(): boolean {
     return this.#isUnderWay;
   }
 
-  /** In a later epoch the WAL can be another one, and shorter. */
+  /**
+   * The LSN of the shutdown checkpoint from which the primary was last restarted. It is reported only within
+   * the same epoch, because in a later epoch the WAL can be different, and shorter.
+   */
   get report(): Pick<SupervisorReport, "restartedAtLsn"> {
     const last = this.#last;
     return last?.epoch === this.#parts.fencing.current.walEpoch ? { restartedAtLsn: last.lsn } : {};
   }
 
-  /** @param stopCount as it was when the request arrived. */
+  /**
+   * Carries out the restart.
+   * @param stopCount the value of `CurrentTask.stopCount` when the request arrived.
+   */
   async restartInPlace(
     request: RestartRequest,
     stopCount: number,
@@ -69,7 +79,8 @@ export class Restarting {
         JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
       if (!isSame()) throw unavailable("its configuration is being changed right now");
       configuration.apply();
-      // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
+      // The limits that the data would need as a standby are not applied. A primary may start with lower
+      // values, and that is how a limit gets lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
       const command = await commandOf();
       this.#last = { epoch: request.epoch, lsn: request.fromLsn ?? (await this.#end(request)) };
@@ -114,10 +125,11 @@ export class Restarting {
     return JSON.stringify(settings);
   }
 
-  /** @returns where the shutdown checkpoint begins. */
+  /** Shuts the primary down cleanly. @returns the LSN at which its shutdown checkpoint starts. */
   async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<Lsn> {
     const { postmaster, data, paths, log } = this.#parts;
-    // The stop does not wait for this look. Until it says otherwise, there may be some.
+    // The shutdown does not wait for this search. Until the search has finished, the data is assumed to have
+    // unlogged tables.
     let mayHaveUnlogged = true;
     hasUnlogged(paths.dataDirectory).then(
       (has) => {
@@ -125,7 +137,7 @@ export class Restarting {
       },
       (error: unknown) => log.warn("supervisor.unlogged.unknown", { problem: messageOf(error) }),
     );
-    // An end by force would cost a failover, and the rows of unlogged tables.
+    // A forced shutdown would cause a failover, and lose the rows of unlogged tables.
     const isGone = await postmaster.stop("fast", {
       deadlineMs: withinMs,
       whileAdvancing,

@@ -4,8 +4,8 @@ import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/s
 import type { Parts } from "./parts.ts";
 
 /**
- * The command that starts PostgreSQL with the configuration, and with at least `needed` and the capacity that its data requires, if the files
- * have less.
+ * Returns the command that starts PostgreSQL with the current configuration. If the files have lower limits
+ * than `needed`, or than the capacity that the data requires, the command raises them.
  *
  * @throws {RequestRefused} if nothing was configured yet.
  */
@@ -18,7 +18,7 @@ export async function startCommand(
   const settings = configuration.written;
   if (settings === null) return [program, ...commandLine];
   const raised = [
-    // The last option wins, and is never the smaller value.
+    // If both lists raise a parameter, the last option wins, and that one never has the smaller value.
     ...(await renderRequiredCapacity({ binDirectory, dataDirectory, commandLine, major })),
     ...(await renderRaisedLimits({ binDirectory, dataDirectory, commandLine, settings, needed })),
   ];

@@ -10,14 +10,18 @@ import { RequestRefused } from "./socket/refused.ts";
 
 export interface StartCommands {
   readonly command: readonly string[];
-  /** For other parameters: the command depends on the files. */
+  /**
+   * Builds the command again for a start with other parameters, because the command depends on the
+   * configuration files.
+   */
   readonly commandOf: () => Promise<readonly string[]>;
 }
 
 /**
- * Starts PostgreSQL with the desired parameters. If it ends before it has read its data, other data would not help, but other
- * parameters may. So it is started again with those of its last successful start. The cluster stays complete, the desired values stay
- * pending, and the problem is reported until somebody corrects it.
+ * Starts PostgreSQL with the desired parameters. If the server exits before it has read its data, other data
+ * would not help, but other parameters may. So it is started again with the parameters of its last successful
+ * start. The cluster then keeps all its servers, the desired values stay pending, and the problem is reported
+ * until somebody corrects it.
  */
 export class Starting {
   readonly #parts: Parts;
@@ -27,21 +31,27 @@ export class Starting {
     this.#parts = parts;
   }
 
-  /** Why PostgreSQL did not start with the desired parameters. Null: it did, or they have changed since. */
+  /**
+   * Why PostgreSQL did not start with the desired parameters. Null if it did, or if the desired parameters
+   * have changed since.
+   */
   get problem(): string | null {
     return this.#problem?.wanted === this.#parts.configuration.wantedParameters ? this.#problem.why : null;
   }
 
-  /** A server has ended. Its start says nothing about the next one. */
+  /**
+   * Forgets the problem. Call it when a server has exited, because its start says nothing about the next one.
+   */
   forget(): void {
     this.#problem = null;
   }
 
   /**
-   * `pg_resetwal` leaves `wal_level = minimal` in the control file, with which no standby starts. A single-user server writes the configured
-   * level there, so that an operator can read the data, and adopt it.
+   * Makes data startable after `pg_resetwal`, which leaves `wal_level = minimal` in the control file. No
+   * standby starts with that level. A single-user server writes the configured level into the control file,
+   * so that an operator can read the data, and adopt it.
    *
-   * @throws {RequestRefused} if that server fails.
+   * @throws {RequestRefused} if the single-user server fails.
    */
   async openAfterReset(program: JobProgram): Promise<void> {
     const { data, configuration, installation, paths } = this.#parts;
@@ -68,7 +78,8 @@ export class Starting {
     const wanted = configuration.wantedParameters;
     const first = await postmaster.start(command, isWanted, role);
     if (first.ok) {
-      // What kept it from starting before may have gone by itself, such as another program on its port.
+      // Whatever prevented an earlier start may have gone away by itself, such as another program on the
+      // server's port.
       this.#problem = null;
       this.#noteStarted();
     }
@@ -84,12 +95,16 @@ export class Starting {
       return second;
     } finally {
       configuration.endFallBack();
-      // Values that need no restart take effect, and the others are shown as pending.
+      // After the reload, the desired values that need no restart take effect, and the others are shown as
+      // pending.
       postmaster.reload();
     }
   }
 
-  /** A full disk does not turn a successful start into a failed one. */
+  /**
+   * Records the parameters of a successful start. An error is only logged, because a full disk must not turn
+   * a successful start into a failed one.
+   */
   #noteStarted(): void {
     try {
       this.#parts.configuration.noteStarted();

@@ -1,3 +1,7 @@
+/**
+ * The layout of the supervisor's state directory, `<data-dir>.guacamole`, and the lock that allows only one
+ * supervisor for each data directory.
+ */
 import {
   accessSync,
   closeSync,
@@ -17,9 +21,15 @@ import { KEPT_WAL_FILE } from "../postgres/parameters/keep-query.ts";
 import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
 
-/** The supervisor's files. They lie beside the data directory, so that base backups and rewinds never copy them. */
+/**
+ * The paths of the supervisor's files. They are beside the data directory and not inside it, so that base
+ * backups and rewinds never copy them.
+ */
 export interface StatePaths {
-  /** Where the data lies: never a symbolic link, onto which nothing can be renamed. */
+  /**
+   * The data directory itself. It is never a symbolic link, because a directory cannot be renamed onto a
+   * link.
+   */
   readonly dataDirectory: string;
   readonly stateDirectory: string;
   readonly configFile: string;
@@ -28,104 +38,127 @@ export interface StatePaths {
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
-  /** These four exist only on a host with certificates of the owner's (`tls-files.ts`). */
+  /**
+   * This file and the next three exist only on a host that uses the user's own certificates (`tls-files.ts`).
+   */
   readonly ownTlsFile: string;
   readonly memberCaFile: string;
   readonly memberCertificateFile: string;
   readonly memberKeyFile: string;
-  /** The members' password, for libpq. */
+  /** The password file with the replication role's password, for libpq. */
   readonly passwordFile: string;
-  /** Exists only while a certificate is revoked. Then PostgreSQL's configuration names it. */
+  /**
+   * The certificate revocation list. It exists only while a certificate is revoked, and PostgreSQL's
+   * configuration then names it.
+   */
   readonly revocationsFile: string;
   readonly settingsFile: string;
-  /** The parameters of PostgreSQL's last successful start. */
+  /** The file with the parameters of PostgreSQL's last successful start. */
   readonly startedFile: string;
-  /** The last text of the data directory's `postgresql.conf` that PostgreSQL accepted. */
+  /** A copy of the data directory's `postgresql.conf`, as PostgreSQL last accepted it. */
   readonly acceptedBaseFile: string;
-  /** As in `ConfigPlaces`. */
+  /** The included configuration file that raises `wal_keep_size` for other members, or is empty. */
   readonly keptWalFile: string;
-  /** As in `ConfigPlaces`. */
+  /**
+   * The included configuration file that has the default of `wal_buffers` for the current start, or is empty.
+   */
   readonly walBuffersFile: string;
-  /** The rules for connections in force, and the lines that PostgreSQL has accepted. */
+  /** The file with the access rules that are in effect, and the lines that PostgreSQL has accepted. */
   readonly accessFile: string;
+  /** The file with the fencing state, which includes this member's pledges. */
   readonly promisesFile: string;
-  /** Until when PostgreSQL may be primary, if it needs a lease. */
+  /** The file that records until when PostgreSQL may be primary, if it needs a lease. */
   readonly leaseFile: string;
-  /** Break-glass grants, with their ends. */
+  /** The file with the break-glass grants and their expiry times. */
   readonly breakGlassFile: string;
-  /** Records of local access on this host. */
+  /** The directory with the records of local access on this host. */
   readonly localAccessDirectory: string;
-  /** How far the archive has all WAL. */
+  /** The file that records up to where the archive has all WAL. */
   readonly archiveFile: string;
-  /** The system identifier of the data that this is known of. */
+  /** The file with the system identifier of the data to which `archiveFile` applies. */
   readonly archiveSystemFile: string;
-  /** What the data was when it was looked at last. */
+  /** The file that records the state of the data at its last check, so that replaced data can be detected. */
   readonly notedDataFile: string;
-  /** When a server was seen to run here. */
+  /** The file that records when a server was seen running on this data. */
   readonly presenceFile: string;
-  /** How far a standby had confirmed WAL when some of it was found to be damaged. */
+  /**
+   * The file that records how far a standby had confirmed WAL when some of that WAL was found to be damaged.
+   */
   readonly confirmedWalFile: string;
-  /** The postmaster that was told to promote. */
+  /** The file that identifies the postmaster that was asked to promote. */
   readonly promotionFile: string;
   readonly socketFile: string;
   readonly lockFile: string;
   readonly postgresLogFile: string;
-  /** PgBouncer's files and socket. It exists only on a host with a pooler. */
+  /** The directory with PgBouncer's files and socket. It exists only on a host with a pooler. */
   readonly poolerDirectory: string;
   readonly poolerLogFile: string;
   readonly supervisorLogFile: string;
+  /** The directory in which diverged WAL is saved before a rewind or a clone. */
   readonly forkedDirectory: string;
-  /** For checks of a configuration. */
+  /** The working directory for tests of a configuration. */
   readonly trialDirectory: string;
-  /** WAL from before the fork, during a rewind. */
+  /** The directory that holds the WAL from before the point of divergence, during a rewind. */
   readonly commonWalDirectory: string;
-  /** The files of the logging collector, during a rewind. */
+  /** The directory that holds the logging collector's files during a rewind. */
   readonly keptLogsDirectory: string;
-  /** WAL that this member had not archived when it was primary last. */
+  /** The directory with the WAL that this member had not archived when it was last the primary. */
   readonly unarchivedDirectory: string;
-  /** Exists during a rewind, and after one that was interrupted. */
+  /**
+   * The marker file of data that only a clone can repair. It exists during a rewind, and after an interrupted
+   * one.
+   */
   readonly rewindMarkFile: string;
-  /** A second name of the control file of data that only a clone can repair. */
+  /** A hard link to the control file of data that only a clone can repair. */
   readonly distrustedFile: string;
-  /** Exists from when a clone is complete until it is in its place. */
+  /** The marker file that exists from when a clone is complete until it has replaced the data directory. */
   readonly cloneMarkFile: string;
-  /** Where a clone that is not complete copies tablespaces to. */
+  /** The file that lists the directories to which an incomplete clone copies tablespaces. */
   readonly clonePlacesFile: string;
-  /** The present program, so that one that survived its supervisor is found and ended. */
+  /**
+   * The file that identifies the current task's program, so that a program that has outlived its supervisor
+   * is found and terminated.
+   */
   readonly programFile: string;
-  /** The same for the program that makes a backup. */
+  /** Like `programFile`, for the program that takes a backup. */
   readonly backupProgramFile: string;
-  /** The same for the program that brings a backup for a restore. */
+  /** Like `programFile`, for the program that fetches a backup for a restore. */
   readonly restoreProgramFile: string;
-  /** The last backup that was begun here. */
+  /** The file with the path of the last backup that was started on this host. */
   readonly begunBackupFile: string;
-  /** The mount on which the last backup was begun. */
+  /** The file that records the mount point on which the last backup was started. */
   readonly backupMountFile: string;
-  /** Where a restore copies tablespaces to. */
+  /** The file that lists the directories to which a restore copies tablespaces. */
   readonly restorePlacesFile: string;
-  /** An operator makes it: the directories of tablespaces that are newer than a backup are empty. */
+  /**
+   * The file that an operator creates to confirm that the directories of tablespaces that are newer than a
+   * backup are empty, so that a recovery may write into them.
+   */
   readonly tablespacesEmptiedFile: string;
+  /** The directory to which a clone moves the data that it replaces. */
   readonly asideDirectory: string;
   readonly cloneWorkDirectory: string;
-  /** What is known of a restore. */
+  /** The record file of the restore job. */
   readonly restoreFile: string;
-  /** Data that is recovered from a backup. */
+  /** The directory with the data that is being recovered from a backup. */
   readonly restoreDirectory: string;
-  /** The data that a restore replaced. */
+  /** The directory with the data that a restore has replaced. */
   readonly beforeRestoreDirectory: string;
-  /** Names the process that works on a rehearsal's copy. */
+  /** The file that identifies the process that works on the copy of a restore test. */
   readonly rehearsalProgramFile: string;
-  /** Its socket and its logs. */
+  /** The directory for the socket and the logs of a restore test. */
   readonly rehearsalWorkDirectory: string;
-  /** Its copy, unless the host's file names another disk. */
+  /**
+   * The directory for the copy of a restore test, unless the host's configuration file names another disk.
+   */
   readonly rehearsalDirectory: string;
 }
 
 /**
- * The paths for a data directory. It creates nothing.
+ * Returns the paths for a data directory, and creates nothing.
  *
- * @param namedDirectory as configured. It may be a symbolic link: guacamole's files are beside the link, copies of the data beside its
- *   target.
+ * @param namedDirectory the data directory as it is configured. If it is a symbolic link, guacamole's files
+ * are beside the link, and copies of the data are beside the link's target.
  */
 export function statePaths(namedDirectory: string): StatePaths {
   const dataDirectory = withoutLink(namedDirectory);
@@ -168,7 +201,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     postgresLogFile: inside("postgresql.log"),
     supervisorLogFile: inside("supervisor.log"),
     forkedDirectory: inside("forked"),
-    // Hard links do not reach another disk.
+    // The next three paths hold hard links to files of the data, so they must be on the data's file system.
     commonWalDirectory:
       dataDirectory === namedDirectory ? inside("common-wal") : `${dataDirectory}.common-wal`,
     unarchivedDirectory:
@@ -200,10 +233,12 @@ export function statePaths(namedDirectory: string): StatePaths {
 }
 
 /**
- * The paths with which `copyBackup`, `recoverCopy` and `removeCopy` work on a copy that is not the restore's.
+ * Returns the paths with which `copyBackup`, `recoverCopy` and `removeCopy` work on a copy other than that of
+ * a restore.
  *
- * @param directory becomes the copy. A backup tool also fills `<directory>.tablespaces`.
- * @param workDirectory exists, and is the caller's alone: for the notes about the copy, and for its server's socket and log.
+ * @param directory the directory that becomes the copy. A backup tool also fills `<directory>.tablespaces`.
+ * @param workDirectory an existing directory that only the caller uses, for the records about the copy and
+ * for its server's socket and log.
  */
 export function pathsForCopy(paths: StatePaths, directory: string, workDirectory: string): StatePaths {
   const inside = (file: string): string => join(workDirectory, basename(file));
@@ -217,18 +252,25 @@ export function pathsForCopy(paths: StatePaths, directory: string, workDirectory
   };
 }
 
-/** The target of a symbolic link, even if it does not exist yet; any other path as it is. */
+/**
+ * Returns the target of a symbolic link, even if the target does not exist yet. Any other path is returned
+ * unchanged.
+ */
 function withoutLink(path: string): string {
   const stat = lstatSync(path, { throwIfNoEntry: false });
   if (stat?.isSymbolicLink() !== true) return path;
   return existsSync(path) ? realpathSync(path) : withoutLink(resolve(dirname(path), readlinkSync(path)));
 }
 
-/** Creates the directory. @throws {Error} with the directory that must be writable, and for whom. */
+/**
+ * Creates the state directory.
+ * @throws {Error} that says which directories must be writable, and for which user.
+ */
 export function createStateDirectory(paths: StatePaths, user: string): void {
   try {
     mkdirSync(paths.forkedDirectory, { recursive: true, mode: 0o700 });
-    // A clone, a rewind and initdb rename the directory into its place.
+    // The parent must be writable, because a clone, a rewind and initdb rename a directory to the data
+    // directory's path.
     accessSync(dirname(paths.dataDirectory), constants.W_OK | constants.X_OK);
   } catch (error) {
     throw new Error(
@@ -240,7 +282,10 @@ export function createStateDirectory(paths: StatePaths, user: string): void {
   }
 }
 
-/** The process with this lock is the supervisor of the data directory. The lock ends with the process at the latest. */
+/**
+ * The lock whose holder is the supervisor of the data directory. It is released at the latest when the
+ * process exits.
+ */
 export class StateLock {
   readonly #path: string;
   #file: number | null = null;
@@ -249,7 +294,9 @@ export class StateLock {
     this.#path = lockFile;
   }
 
-  /** True: this process has the lock now. False: another supervisor has it. */
+  /**
+   * Tries to take the lock. Returns true if this process holds it now, and false if another supervisor does.
+   */
   take(): boolean {
     if (this.#file !== null) return true;
     const file = openSync(this.#path, "a", 0o600);
@@ -258,7 +305,10 @@ export class StateLock {
     return this.#file !== null;
   }
 
-  /** Another state directory, with a lock of its own, has taken the place of this one: a volume was mounted over it. */
+  /**
+   * Checks whether a volume was mounted over the state directory, so that the lock file at the path is no
+   * longer the one that this process has locked.
+   */
   isCovered(): boolean {
     const there = statSync(this.#path, { throwIfNoEntry: false });
     if (this.#file === null || there === undefined) return false;

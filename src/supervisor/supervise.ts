@@ -1,6 +1,9 @@
 /**
- * The supervisor's main thread, its front: the socket, signals, the tests of the disks, and the answers to load balancers. It waits for no
- * disk. All work on files is done by a second thread (`disk-thread.ts`).
+ * Runs the supervisor's main thread, which serves the Unix socket, handles signals, probes the disks and
+ * answers load balancers.
+ *
+ * The main thread never blocks on a disk, so it keeps working when a disk hangs. All work on files is done by
+ * the disk thread (`disk-thread.ts`).
  */
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
@@ -13,33 +16,39 @@ import type { SupervisorEvent } from "./socket/protocol.ts";
 import { SocketWriter } from "./socket/socket-writer.ts";
 
 export interface RunSupervisorOptions extends SupervisorSettings {
-  /** The URL of a file that calls `serveDiskThread`. */
+  /** The URL of the disk thread's entry file, which must call `serveDiskThread`. */
   readonly diskThread: string;
   readonly clock: Clock;
-  /** Ends the supervisor. PostgreSQL continues, and the next supervisor finds it (except in a container). */
+  /**
+   * Aborting this signal shuts the supervisor down. Except in a container, PostgreSQL keeps running, and the
+   * next supervisor finds it.
+   */
   readonly shutdown: AbortSignal;
-  /** The deadline of the orderly end that `shutdown` begins in a container. */
+  /** The time limit for the orderly stop of PostgreSQL that `shutdown` starts in a container. */
   readonly stopMs: number;
 }
 
 interface Connection {
-  /** The number of the connection, in order. */
+  /** The serial number of the connection, in the order in which connections were opened. */
   readonly line: number;
   readonly framing: LineFraming;
   readonly writer: SocketWriter;
 }
 
 /**
- * Looks after one PostgreSQL until `shutdown`, and answers members on a Unix socket.
+ * Supervises one PostgreSQL until `shutdown` is aborted, and answers members' requests on a Unix socket.
  *
- * @throws {Error} with the obstacle and what to do: started as root, missing programs, directory not writable, another supervisor
- *   there.
+ * @throws {Error} with the problem and its remedy, if the process runs as root, PostgreSQL's programs are
+ * missing, the directory is not writable, or another supervisor controls the data directory.
  */
 export async function runSupervisor(options: RunSupervisorOptions): Promise<void> {
   const { diskThread, clock, shutdown, stopMs, ...settings } = options;
   process.umask(0o077);
   const connections = new Set<Bun.Socket<Connection>>();
-  /** The data's volume was mounted over this one, or is about to be unmounted. */
+  /**
+   * Aborted when this supervisor must exit because the data's volume was mounted over its state directory, or
+   * is about to be unmounted.
+   */
   const needless = new AbortController();
   let granted = Promise.withResolvers<"granted">();
   const front = new Front({
@@ -60,7 +69,8 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
       const isGranted = (await Promise.race([ending, granted.promise])) === "granted";
       if (!isGranted && settings.isContainer) await endContainer(front, stopMs);
       if (!isGranted) front.refuseWork();
-      // First: the runtime removes the file when it stops listening, and would wait for a disk that hangs.
+      // The disk thread removes the socket file first. Otherwise the runtime would remove the file when the
+      // listener stops, and would block the main thread if the disk hangs.
       await link.call("removeSocket", null);
       listener.stop(true);
       if (!isGranted) {
@@ -75,9 +85,13 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   front.orphans.stop();
 }
 
-/** A container that only gets a signal ends in the same order as after `guacamole shutdown`, which has then left nothing to do. */
+/**
+ * Stops the container's services in the same order as `guacamole shutdown` does, for a container that only
+ * receives a signal. If that command has already run, nothing remains to be done.
+ */
 async function endContainer(front: Front, withinMs: number): Promise<void> {
-  // A cancelled end does not keep the container.
+  // If somebody cancels the shutdown, it is started again: a cancellation must not keep the container
+  // running.
   while (!front.isOver) await front.beginEnd({ withinMs, isFinal: true }).done;
 }
 
@@ -133,7 +147,7 @@ function answer(socket: Bun.Socket<Connection>, text: string, front: Front): voi
   if (!envelope.ok) {
     const { id, message } = envelope.error;
     front.link.log.warn("supervisor.request.malformed", { message });
-    // Without an id no answer is possible.
+    // A request without an id cannot be answered, so the connection is closed.
     if (id === null) socket.end();
     else socket.data.writer.send(socket, { id, response: { ok: false, code: "unavailable", message } });
     return;

@@ -1,4 +1,4 @@
-/** What a supervisor gets from its process. */
+/** The options and dependencies that the disk thread passes to its `Supervisor`. */
 
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
@@ -16,16 +16,19 @@ import type { StatePaths } from "./state-directory.ts";
 export interface SupervisorOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  /** Version and commit of this binary. */
+  /** The version and commit of this binary. */
   readonly release: string;
   readonly startedWith?: StartedWith;
-  /** Starts the process in which a rehearsal runs. */
+  /** The command that starts the process in which a restore test runs. */
   readonly rehearsalCommand: readonly string[];
   readonly superuserSystemUsers: readonly string[];
   readonly clock: Clock;
   readonly log: Log;
   readonly onEvent: (event: SupervisorEvent) => void;
-  /** The thread that waits for no disk. It tests them, and ends PostgreSQL if this one cannot (`DiskNews`). */
+  /**
+   * Access to the supervisor's main thread, which never blocks on a disk. The main thread probes the disks,
+   * and stops PostgreSQL if the disk thread is blocked. The callbacks keep it informed (`DiskNews`).
+   */
   readonly front: {
     readonly disks: () => readonly DiskStatus[];
     readonly onServer: (server: StartedProcess | null) => void;
@@ -34,6 +37,9 @@ export interface SupervisorOptions {
   };
   readonly hostTime: HostTime;
   readonly watchdog: Watchdog;
-  /** Null in a container: the member's process is not to be seen from here. */
+  /**
+   * Replaces a frozen or missing member process before the lease expires. Null in a container, from which the
+   * member's process is not visible.
+   */
   readonly memberGuard: MemberGuard | null;
 }

@@ -1,3 +1,14 @@
+/**
+ * The core of the supervisor, which runs on the disk thread. It carries out the member's requests on one data
+ * directory: configure, start, stop, pledge and promote. It never chooses a primary.
+ *
+ * The supervisor enforces fencing locally, whatever the member asks (`roadmap/0002-failover.md`). A pledge is
+ * on disk before it is reported (F3). After a pledge, PostgreSQL neither receives WAL of that epoch nor is
+ * promoted in it. A primary that needs a lease is promoted only while the lease is valid (F6).
+ *
+ * Another request, such as a pledge, can run at every `await`. So no `await` may stand between the last check
+ * of the fencing state and the action that relies on that check.
+ */
 import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -59,22 +70,32 @@ import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 
+/** The interval at which `enforceDeadlines` checks the lease and the break-glass grants. */
 const GUARD_TICK_MS = 20;
-/** In a failover a member looks every few milliseconds, and the guard against `pg_ctl` takes several calls to the disk each time. */
+/**
+ * The minimum interval between checks of the guard against `pg_ctl start`. During a failover the member
+ * requests a report every few milliseconds, and each check of the guard makes several calls to the disk.
+ */
 const GUARD_LOOK_MS = 250;
-/** At rest an edit of its files shows in the signs. */
+/**
+ * The interval between checks of the guard against `pg_ctl start` while the host is idle. It can be long,
+ * because an edit of `postgresql.conf` invalidates the cached report and so ends the idle state.
+ */
 const GUARD_CALM_MS = 30_000;
-/** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
+/** How long an immediate stop may take before PostgreSQL is killed, when a pledge waits for the stop. */
 const PLEDGE_STOP_MS = 2_000;
-/** How long a standby that is replaced may take to end before it becomes an immediate stop. */
+/**
+ * How long the fast stop of a standby whose data is replaced may take before it becomes an immediate stop.
+ */
 const STANDBY_STOP_MS = 10_000;
 const NO_END = "PostgreSQL's processes do not exit, even after SIGKILL: check its disk";
 
 /**
- * Carries out requests on one data directory, and decides nothing.
+ * Carries out requests on one data directory, and makes no decisions of its own.
  *
- * Long work (initdb, clone, rewind, start) is done one at a time. `look`, `pledge`, `stop`, `promote`, `reload` and
- * `configure` never wait behind it: what makes a member safe must not stand in a queue.
+ * Long work (initdb, clone, rewind, start) is queued and done one at a time. The requests `look`, `pledge`,
+ * `stop`, `promote`, `reload` and `configure` bypass that queue, because what makes a member safe must not
+ * wait behind long work.
  */
 export class Supervisor {
   readonly pooler: PoolerKeeper;
@@ -120,7 +141,10 @@ export class Supervisor {
     promote: (_, request) => this.#promote(request),
   };
 
-  /** Loads the fencing state, finishes or undoes what an earlier life left half done, and finds PostgreSQL again. */
+  /**
+   * Loads the fencing state, finishes or undoes the work that an earlier supervisor process did not complete,
+   * and finds a PostgreSQL that is still running.
+   */
   constructor(options: SupervisorOptions) {
     const { paths, installation, superuserSystemUsers, clock, log } = options;
     this.#options = options;
@@ -228,7 +252,8 @@ export class Supervisor {
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standby = new StandbyFiles(parts);
     this.#vanished = new VanishedWalWatch(parts);
-    // Only the jobs that exist by now are recovered.
+    // This recovers only the jobs that are registered by now, so every part that has a job must be
+    // constructed above.
     this.#jobs.recover();
     this.#postmaster.adopt();
     this.#promotion = new PromotionMark(paths.promotionFile, this.#postmaster.running, log);
@@ -236,7 +261,8 @@ export class Supervisor {
       this.#configuration.apply();
       this.#postmaster.reload();
     }
-    // Last: a lease that is over ends what was found.
+    // Leases are set up after the running PostgreSQL was found, because an expired lease must stop that
+    // server.
     this.#leases = new LeaseKeeper({
       leaseFile: paths.leaseFile,
       hostTime: options.hostTime,
@@ -288,7 +314,7 @@ export class Supervisor {
     return this.#postmaster.running !== null;
   }
 
-  /** For health checks without the member. */
+  /** The facts from which the main thread answers health checks while the member does not answer them. */
   get facts(): DiskFacts {
     const { state: pooler, closedFor } = this.pooler.report;
     return {
@@ -299,7 +325,7 @@ export class Supervisor {
     };
   }
 
-  /** Ends what can be ended, waits for what cannot. PostgreSQL lives on. */
+  /** Cancels the work that can be cancelled, and waits for the rest. PostgreSQL keeps running. */
   async close(): Promise<void> {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
@@ -311,8 +337,9 @@ export class Supervisor {
   }
 
   /**
-   * PostgreSQL must not be left alone under a lease or a break-glass grant. Enforces their ends until they are over, or until the next
-   * supervisor has `lock`.
+   * Keeps enforcing the expiry of the lease and of break-glass grants while the supervisor shuts down,
+   * because PostgreSQL must not be unsupervised under either. Resolves when none remains, or when the next
+   * supervisor has taken `lock`.
    */
   async enforceDeadlines(lock: StateLock): Promise<void> {
     this.#leases.stopTicking();
@@ -325,7 +352,13 @@ export class Supervisor {
     }
   }
 
-  /** @param isCurrentMember false once the requesting member process has a successor: then nothing is begun any more, and no rule is written. */
+  /**
+   * Carries out one request, and answers with its result and a status report. A refusal or an error becomes a
+   * response with a code.
+   *
+   * @param isCurrentMember returns false once a newer member process has replaced the one that sent the
+   * request. From then on no work is started for the old process, and none of its settings are written.
+   */
   async handle(
     request: SupervisorRequest<DiskKind>,
     isCurrentMember = () => true,
@@ -335,7 +368,8 @@ export class Supervisor {
       const { lane, isOpenToOldMember } = MESSAGES[request.kind];
       if (isOpenToOldMember !== true) refuseSuperseded(isCurrentMember);
       const arrival = { isCurrentMember, stopCount: this.#task.stopCount };
-      // The compiler does not see that the request and the handler are of the same message.
+      // The cast is needed because the compiler cannot see that the request and the handler belong to the
+      // same message kind.
       const carryOut = async () => this.#handlers[request.kind](this.#answering, request as never, arrival);
       const inTurn = () => (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
       const isQuiet = QUIET_KINDS.has(request.kind);
@@ -353,13 +387,20 @@ export class Supervisor {
 
   #reload(): void {
     if (!this.#postmaster.reload()) throw notRunning();
-    // An included file is not watched, and may have made PostgreSQL ignore this reload.
+    // Files that `postgresql.conf` includes are not watched, and an error in one may have made PostgreSQL
+    // ignore this reload. So the configuration is checked now.
     void this.#configuration.base.check();
     const settings = this.#configuration.effective;
-    // PostgreSQL leaves a WAL receiver that is not configured while replay waits at a commit, or the receiver at the end of a timeline.
+    // After its upstream is removed, PostgreSQL does not stop the WAL receiver while replay waits at a
+    // commit, or while the receiver waits at the end of a timeline. So the supervisor terminates the
+    // receiver.
     if (settings?.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
   }
 
+  /**
+   * Records on disk that this server accepts no more WAL of `epoch` or of earlier epochs, and then cuts off
+   * such WAL.
+   */
   async #pledge(epoch: Epoch): Promise<void> {
     this.#fencing.keep(withPledge(this.#fencing.current, epoch));
     this.#task.endUpTo(epoch);
@@ -367,32 +408,40 @@ export class Supervisor {
     try {
       this.#configuration.apply();
     } catch (error) {
-      // On a full disk. No walreceiver gets in without its key, and the files are written before PostgreSQL follows anybody.
+      // This happens on a full disk, and the pledge still holds: a WAL receiver cannot log in without the key
+      // that was removed above, and the files are written before PostgreSQL follows any upstream again.
       this.#options.log.warn("supervisor.pledge.files-not-written", { epoch, error: String(error) });
     }
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
     if (running === null) this.#data.refuseStranger();
-    // Told to promote, it would open the reign that is pledged away whenever its recovery ends: no signal takes that back.
+    // A server that is the primary, or was signalled to promote, must be stopped. A promotion cannot be
+    // cancelled, so as soon as recovery finished the server would accept writes in the epoch that was just
+    // fenced.
     if (running !== null && this.#mayReign(running)) {
       this.#options.log.warn("supervisor.pledge.ends-promotion", { epoch });
       await this.#stop("immediate", PLEDGE_STOP_MS);
       return;
     }
     const settings = this.#configuration.effective;
-    // Its upstream is not known any more: nothing but its end keeps WAL out.
+    // Without stored settings the server's upstream is unknown, so only stopping the server keeps WAL out.
     if (running !== null && settings === null) {
       await this.#stop("immediate", PLEDGE_STOP_MS);
       return;
     }
-    // At once: PostgreSQL may run with sources that need no key and are in no settings any more, as after ALTER SYSTEM.
+    // The reload is not postponed, because PostgreSQL may run with WAL sources that need no key and that no
+    // settings name any more, as after `ALTER SYSTEM`.
     if (!this.#postmaster.reload() || settings === null) return;
     if (settings.upstream !== null) return;
     this.#postmaster.endWalReceiver(settings.memberName);
-    // While the leader chooses: whether this standby is promoted or follows, it changes its timeline next.
+    // This standby changes its timeline next, whether it is promoted or follows. So its spare WAL segments
+    // are moved aside now, while the leader chooses the successor.
     void this.#spare.putAside();
   }
 
+  /**
+   * Whether PostgreSQL runs as a standby without any source of WAL, and no task or upgrade works on its data.
+   */
   get #isCutOff(): boolean {
     const { running } = this.#postmaster;
     const isIdle = this.#task.work === null && this.#upgrading.lent === null;
@@ -409,8 +458,11 @@ export class Supervisor {
   }
 
   /**
-   * One after the other: the first request may take longer, and the last one must win (F1). A promotion that comes along is part of the turn:
-   * until it has noted its epoch, settings of an older one would not be refused.
+   * Runs `configure` requests one after the other, because an earlier request may take longer than a later
+   * one, and the last one must win (F1).
+   *
+   * A promotion that is part of the request runs before the next request, too. Until the promotion has
+   * recorded its epoch, settings of an older epoch would not be refused.
    */
   #configureInTurn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
     const { epoch, timelines, reloads, promotes } = request;
@@ -421,7 +473,8 @@ export class Supervisor {
         this.#reload();
         if (promotes !== undefined) await this.#promote({ kind: "promote", epoch, timelines, ...promotes });
       } finally {
-        // It writes only after a promotion that failed.
+        // This writes to disk only if the reload or the promotion has failed. Otherwise the epoch is recorded
+        // already.
         this.#fencing.keep(withNewest(this.#fencing.current, epoch));
       }
       return { wentOn: true } as const;
@@ -431,26 +484,33 @@ export class Supervisor {
   }
 
   async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
-    // Replay of the next epoch changes the timeline. A former primary has not pledged while it ran as a standby.
+    // Replaying WAL of a new epoch changes the timeline, so the spare WAL segments are moved aside first. A
+    // pledge usually does that, but a former primary did not pledge while it ran as a standby.
     if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
       await this.#spare.putAside();
       if (request.fork !== undefined && this.#isCutOff) await this.#standby.endTornRecord(request.fork);
     }
     if (this.#restarting.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
     const { running } = this.#postmaster;
-    // What it writes would count as of the reign that it was asked to follow (F2).
+    // A server that is or becomes the primary must not get an upstream: the WAL that it writes would be
+    // attributed to the epoch that it was asked to follow (F2).
     if (request.settings.upstream !== null && running !== null && this.#mayReign(running))
       throw new RequestRefused(
         "running",
         "PostgreSQL is the primary or is being promoted, and must be stopped before it can become a standby",
       );
-    // A reign may have ended long ago without this host knowing: only a lease that stands says that it has not (F6).
+    // The epoch may have ended long ago without this host knowing. Only a valid lease proves that it has not
+    // (F6).
     if (request.needsLease === true) await this.#leases.beginReign(request.epoch);
-    // What its PostgreSQL cannot read it does not get, and all else it does: no rule holds up a promotion.
+    // Access rules that PostgreSQL rejects are not installed, but all other settings are, so that a bad rule
+    // cannot hold up a promotion.
     await this.#access.settle(request.settings.access ?? null);
-    // All of the above took its time, and the member may have ended: its successor has seen the rule for commits as it is (F1).
+    // The steps above took time, and a new member process may have replaced the requesting one. The new
+    // process relies on the `synchronous_standby_names` that it has seen, so the old process must not change
+    // that setting (F1).
     refuseSuperseded(isCurrentMember);
-    // It says which reign's history the data is of. While other data takes its place, only who brings that can say (F1).
+    // Configuring records which epoch's history the data belongs to. While a clone or a rewind replaces the
+    // data, only that task may record this (F1).
     if (this.#task.isReplacingData) throw unavailable("the data directory is being cloned or rewound");
     if (receivesWal(request.settings)) this.#data.refuseOther("it cannot replicate");
     this.#configuration.configure(request);
@@ -461,13 +521,14 @@ export class Supervisor {
     refuseIf(refusePledged(this.#fencing.current, epoch));
     if (request.needsLease) {
       await this.#leases.beginReign(epoch);
-      // A pledge may have come while the lease was written.
+      // A pledge may have arrived while the lease was being written.
       refuseIf(refusePledged(this.#fencing.current, epoch));
     }
     await this.#data.completeWal();
     await this.#spare.putAside();
     if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark(this.#restoring.isRecovered);
-    // As above: what follows is one step.
+    // A pledge may have arrived during the steps above, too. No `await` follows, so this check and the
+    // promotion are one step.
     refuseIf(refusePledged(this.#fencing.current, epoch));
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
@@ -476,7 +537,8 @@ export class Supervisor {
     this.#restoring.noteAdopted(request.takenTimeline);
     this.#fencing.keep(withWal(this.#fencing.current, request));
     if (!isStandby(this.#paths.dataDirectory)) return;
-    // It died during its first promotion in this epoch, and was noted as a standby since: it would not be recognized as a primary.
+    // The server crashed during its first promotion in this epoch, and its data has been recorded as a
+    // standby's since. With that record, the data would not be recognized once it is a primary's.
     if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
     touchDataFile(join(this.#paths.dataDirectory, "promote"));
     this.#postmaster.tellToPromote();
@@ -514,7 +576,9 @@ export class Supervisor {
     this.#task.begin("start", "starting");
     await this.#task.run(null, async (program) => {
       const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
-      // Data that counts in a failover must not start after a reset: it would seem to have the most WAL.
+      // After `pg_resetwal`, data can start as a standby only once it was opened in single-user mode. That is
+      // done only for restored data that is not adopted yet: reset data that took part in a failover would
+      // seem to have the most WAL.
       if (this.#restoring.isUnadopted) await this.#starting.openAfterReset(program);
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
@@ -561,7 +625,8 @@ export class Supervisor {
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
-    // A failover waits for the member's next look, which needs both.
+    // A failover waits for the member's next status report, which needs the control file and the check of the
+    // data. So both are started now.
     void Promise.allSettled([this.#data.readControl(), this.#watch.lookAfterEnd()]);
   }
 
@@ -574,7 +639,8 @@ export class Supervisor {
 
   async #look(asked: Look = {}, isCalm = false): Promise<SupervisorReport> {
     await this.#watch.look();
-    // First: all that the report says is at least as new as its stamp.
+    // The timestamp is taken before the facts are read, so that everything in the report is at least as new
+    // as the timestamp.
     const stampMs = this.#options.hostTime.nowMs();
     const { lent, report: upgrade } = this.#upgrading;
     const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };

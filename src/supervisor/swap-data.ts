@@ -1,8 +1,11 @@
 /**
- * Puts other data in the place of the member's: a clone, a restored backup, or the data of a new major.
+ * Replaces the member's data directory with other data: a clone, a restored backup, or the data of a new
+ * major version.
  *
- * Incoming and replaced data lie beside the data directory, under its name with a suffix. Their separate WAL directories lie beside the
- * member's with the same suffixes, and change places too. Tablespaces never move: each copy links to its own (`postgres/tablespaces.ts`).
+ * The incoming and the replaced data are in sibling directories, which have the data directory's name with a
+ * suffix. If the member has a separate WAL directory, their WAL directories are its siblings with the same
+ * suffixes, and are swapped too. Tablespaces never move: each copy of the data links to its own
+ * (`postgres/tablespaces.ts`).
  */
 import { existsSync, readdirSync, realpathSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { extname, join } from "node:path";
@@ -13,17 +16,22 @@ export interface Swap {
   readonly dataDirectory: string;
   readonly incoming: string;
   readonly keepOldAt: string;
-  /** The member's separate WAL directory. Null: the incoming data has its WAL inside. */
+  /** The member's separate WAL directory. Null if the incoming data has its WAL inside the data directory. */
   readonly walDirectory: string | null;
-  /** Runs if there is data to replace, just before that is renamed. After a crash it may run again. */
+  /**
+   * Called just before the old data directory is renamed, if there is data to replace. After a crash it may
+   * be called again.
+   */
   readonly beforeOldLeaves: () => void;
 }
 
 /**
- * After a crash at any step, a second call does the rest. So the caller first records the swap, and afterwards says in the fencing state
- * whose history the new data has.
+ * Moves the old data to `keepOldAt`, and the incoming data to the data directory. After a crash at any step,
+ * a second call completes the swap. So the caller must record the swap before the call, and must afterwards
+ * record in the fencing state which epoch's history the new data has.
  *
- * @throws errors of the file system. If `incoming` still exists then, the old data is in its place.
+ * @throws errors of the file system. If `incoming` still exists then, the old data is still in the data
+ * directory.
  */
 export function swapData(swap: Swap): void {
   const { dataDirectory, incoming, keepOldAt, walDirectory } = swap;
@@ -50,7 +58,8 @@ function swapWal({ dataDirectory, incoming, keepOldAt }: Swap, walDirectory: str
     }
     renameDurably(incomingWal, walDirectory);
   }
-  // Nobody can tell whose WAL has that name, and a wrong link gives the new data the old WAL.
+  // Without the directory there is no way to know whose WAL has that name, and a wrong link would give the
+  // new data the old WAL.
   if (!existsSync(walDirectory))
     throw new Error(
       `${walDirectory} is missing while the WAL directory is being replaced. Mount its disk. If that is lost, move ${dataDirectory} and ${dataDirectory}.guacamole away, and let the member be cloned again`,
@@ -59,7 +68,7 @@ function swapWal({ dataDirectory, incoming, keepOldAt }: Swap, walDirectory: str
   if (!existsSync(oldWal)) return;
   const oldLink = join(keepOldAt, "pg_wal");
   if (existsSync(oldLink) && realpathSync(oldLink) === realpathSync(walDirectory)) linkWal(keepOldAt, oldWal);
-  // The old data was removed to make room.
+  // The old data was removed to free disk space, so its empty WAL directory is removed too.
   else if (!hasWalLink(keepOldAt) && readdirSync(oldWal).length === 0) rmSync(oldWal, { recursive: true });
 }
 

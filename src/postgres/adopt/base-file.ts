@@ -1,4 +1,4 @@
-/** The data directory's own files of settings after a takeover. */
+/** Writes the `postgresql.conf` and `postgresql.auto.conf` that a data directory has after an adoption. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ExistingSetting } from "../../cluster/adopt/existing-server.ts";
@@ -12,16 +12,23 @@ import { COPIED_FILES } from "./existing-standby.ts";
 
 const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
 
-/** initdb writes these into the base file of every cluster, so spec files leave them out. */
+/**
+ * `initdb` writes these parameters into the `postgresql.conf` of every cluster, so spec files leave them out.
+ */
 const OF_INITDB =
   /^(?:datestyle|default_text_search_config|dynamic_shared_memory_type|lc_\w+|(?:log_)?timezone|m(?:ax|in)_wal_size|shared_buffers)$/;
 
 /**
- * The texts of a new `postgresql.conf`, and of an empty `postgresql.auto.conf`: a value that was never in force does not come in with the restart, and
- * one that is taken out of the spec does not go on from here. What stays is what the spec lacks, what any cluster's base file has, and the
- * limits without which a backup that is restored by hand does not start.
+ * Returns the texts of a new `postgresql.conf` and of an empty `postgresql.auto.conf`. The files are replaced
+ * so that the restart activates no value that was never in effect, and so that a value that is later removed
+ * from the spec does not stay in effect through them.
  *
- * @param inSpec the names of the cluster's parameters.
+ * The new file keeps:
+ * - the settings that the spec lacks,
+ * - the settings that `initdb` writes for any cluster,
+ * - the limits without which a manually restored backup does not start.
+ *
+ * @param inSpec the names of the parameters in the cluster layer of the spec.
  */
 export function baseFilesOf(
   settings: readonly ExistingSetting[],
@@ -42,15 +49,18 @@ interface Places {
 const stagedFileOf = ({ stateDirectory }: Places, name: string) => join(stateDirectory, `next-${name}`);
 
 /**
- * Call it before the data is marked: until then the server must start as before, with all of its settings.
+ * Writes the new files into the state directory, without installing them. Call it before the data gets the
+ * cluster's marker file: until then the server must be able to start as before, with all of its settings.
  *
- * @param texts in the order of `COPIED_FILES`. Null: an empty file.
+ * @param texts the files' texts, in the order of `COPIED_FILES`. Null stands for an empty file.
  */
 export function stageBaseFiles(places: Places, texts: readonly (string | null)[]): void {
   for (const [at, name] of COPIED_FILES.entries()) writeDurably(stagedFileOf(places, name), texts[at] ?? "");
 }
 
-/** Puts the staged files in place, once the data is the cluster's. It can be repeated. */
+/**
+ * Moves the staged files into the data directory, once the data belongs to the cluster. It is safe to repeat.
+ */
 export function installBaseFiles(places: Places): void {
   for (const name of COPIED_FILES) {
     const staged = stagedFileOf(places, name);
@@ -60,13 +70,14 @@ export function installBaseFiles(places: Places): void {
   }
 }
 
-/** The first version stays beside it. */
+/** Replaces a file. Its first version is preserved beside it, with the suffix `.before-guacamole`. */
 export function replaceKeeping(file: string, text: string): void {
   const former = existsSync(file) ? readFileSync(file, "utf8") : null;
   if (text === former) return;
   const kept = `${file}.before-guacamole`;
   if (former !== null && !existsSync(kept)) writeDataFile(kept, former, file);
-  // A secret that comes from another file may have been closed to the group there.
+  // A secret that the replaced file did not have comes from another file, which the group may not have been
+  // allowed to read. Only the owner may then read the new file.
   const secrets = new Set(secretsIn(text).keys());
   if (ownedSettingsIn(former ?? "", secrets).length < secrets.size) writeDurably(file, text);
   else writeDataFile(file, text, file);

@@ -1,4 +1,7 @@
-/** Reads what a PostgreSQL that guacamole did not start says of itself. Changes nothing. */
+/**
+ * Queries a PostgreSQL that guacamole did not start. Apart from requesting checkpoints, nothing in this file
+ * changes the server.
+ */
 
 import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
@@ -9,20 +12,26 @@ import { type PsqlFailure, type PsqlResult, psql } from "../psql.ts";
 import { READING_SESSION } from "../session-settings.ts";
 import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./settings-in-force.ts";
 
-/** Where it takes connections on this host. */
+/** The Unix socket on which the existing server accepts connections. */
 export interface ExistingSocket {
   readonly directory: string;
   readonly port: number;
 }
 
 const CONNECT_SECONDS = 5;
-/** As long as a member waits for a takeover. Sizes and checkpoints take longer with a larger database. */
+/**
+ * The timeout of `psql`, as long as a member waits for an adoption. Database sizes and checkpoints take
+ * longer with a larger database.
+ */
 const ANSWER_MS_MAX = 3_600_000;
 
-/** Of a row of `pg_database`. -2: its DROP DATABASE was interrupted. */
+/**
+ * The condition that a row of `pg_database` allows connections. A connection limit of -2 means that a `DROP
+ * DATABASE` was interrupted.
+ */
 const IS_OPEN = "datallowconn AND datconnlimit <> -2";
 
-/** In one row. */
+/** Returns the server-wide facts in one row. */
 const EXISTING_QUERY = `
   SELECT
     current_setting('server_version') AS version,
@@ -47,7 +56,10 @@ const EXISTING_QUERY = `
     (SELECT last_failed_wal FROM pg_stat_archiver
       WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "refusedWal"`;
 
-/** What each database knows only of itself. A standby cannot read unlogged tables. A sequence always has a page, and so counts as filled. */
+/**
+ * Returns the extensions and unlogged relations of one database, which only a session in that database can
+ * see. A standby cannot read unlogged tables. A sequence always has a page, and so is reported as filled.
+ */
 const DATABASE_QUERY = `
   SELECT jsonb_build_object(
     'extensions', (SELECT coalesce(jsonb_agg(extname), '[]') FROM pg_extension WHERE extname <> 'plpgsql'),
@@ -60,17 +72,20 @@ const DATABASE_QUERY = `
 
 type OfDatabase = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
 
-/** What its host says of it. */
+/** The fields of `ExistingServer` that come from the host, and not from SQL. */
 type OfHost = "service" | "manager";
 
-/** The failure is in PostgreSQL's words where it lets nobody in, or refuses a query. */
+/**
+ * Reads the server and each database that allows connections. If PostgreSQL refuses the login or a query, the
+ * failure has PostgreSQL's message.
+ */
 export async function readExistingServer(
   binDirectory: string,
   socket: ExistingSocket,
 ): Promise<Result<Omit<ExistingServer, OfHost>, PsqlFailure>> {
   const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
   if (!read.ok) return read;
-  // The server's own answer to our own query: its form is known.
+  // The cast is safe, because this is the server's answer to guacamole's own query.
   const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value.lines[0] ?? "") as Omit<
     ExistingServer,
     OfHost | "extensions" | "parameters"
@@ -95,7 +110,7 @@ export async function readExistingServer(
   return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
 }
 
-/** Runs the commands as `postgres`, read-only. */
+/** Runs a `psql` script on the existing server as `postgres`, in a read-only session. */
 export function ask(
   binDirectory: string,
   socket: ExistingSocket,
@@ -107,9 +122,11 @@ export function ask(
 }
 
 /**
- * Two of them: the second has only what changed during the first. One that fails changes nothing about what follows, which is only slower.
+ * Requests two checkpoints, so that the shutdown checkpoint has little to write: the second has only what
+ * changed during the first. A failed checkpoint is ignored, because it only makes the shutdown slower.
  *
- * @throws {Error} if the server is still writing one. It goes on with that, and must not be stopped now.
+ * @throws {Error} if a checkpoint has not finished within the timeout. The server continues to write it, and
+ * must not be stopped yet.
  */
 export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
   const written = await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);

@@ -1,4 +1,10 @@
-/** Compares the data of a standby that another manager, or nobody, has run with the cluster's primary. Changes nothing. */
+/**
+ * Compares the data of a standby that guacamole did not create with the cluster's primary. Nothing is
+ * changed.
+ *
+ * Timeline numbers prove nothing, because two servers that were promoted separately have timelines with the
+ * same number. So the newest WAL pages of the standby are hashed, and the primary must have the same bytes.
+ */
 import { createHash } from "node:crypto";
 import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
@@ -14,12 +20,15 @@ import { countWritten, segmentsIn, sortWal } from "../wal/wal-pages.ts";
 import { hasRecordAt, wholeOfPage } from "../wal/wal-records.ts";
 import { openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
 
-/** The beginning of a page, as far as it will not change. */
+/** The first bytes of a WAL page, as far as they are final and will not be overwritten. */
 interface WalPiece {
   readonly lsn: Lsn;
   readonly bytes: number;
   readonly hash: string;
-  /** It has a commit or a checkpoint, and so a time: no other history has the same bytes by chance. */
+  /**
+   * True if the bytes contain a commit or a checkpoint, and so a timestamp. No other history then has the
+   * same bytes by chance.
+   */
   readonly isDated: boolean;
 }
 
@@ -27,12 +36,15 @@ const PAGES = 2;
 
 export interface ReadStandby {
   readonly data: StandbyData;
-  /** The end of its WAL, the newest piece first. */
+  /** The last pages of the standby's WAL, the newest first. */
   readonly pieces: readonly WalPiece[];
   readonly form: WalForm;
 }
 
-/** Null: there is no WAL, or a file cannot be read. */
+/**
+ * Reads a standby's history and last WAL pages from its files. Returns null if there is no WAL, or a file
+ * cannot be read.
+ */
 export async function readStandby(binDirectory: string, dataDirectory: string): Promise<ReadStandby | null> {
   const trace = await readDataTrace(binDirectory, dataDirectory);
   const control = await readControlData(binDirectory, dataDirectory);
@@ -56,7 +68,10 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
   return { data: { ...trace.found, consistentAt, continuesAfter }, pieces, form };
 }
 
-/** The same for the plan of a takeover, also of a primary. */
+/**
+ * Reads the history of a data directory as `readStandby` does, for the plan of an adoption. The data may also
+ * be a primary's.
+ */
 export async function readHistory(binDirectory: string, dataDirectory: string): Promise<HistoryFacts | null> {
   const read = await readStandby(binDirectory, dataDirectory);
   const newestLsn = read?.pieces[0]?.lsn;
@@ -66,17 +81,26 @@ export async function readHistory(binDirectory: string, dataDirectory: string): 
   return { data, fromLsn: starts.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
 }
 
-/** Of the primary's configuration, what a clone would copy. */
+/**
+ * The configuration files that a clone would copy from the primary, and that an adopted standby therefore
+ * gets too.
+ */
 export const COPIED_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;
 
 export interface PrimaryAnswer {
-  /** Its WAL has the end of the standby's, byte for byte. */
+  /** True if the primary's WAL contains the last pages of the standby's WAL, byte for byte. */
   readonly hasWal: boolean;
-  /** In the order of `COPIED_FILES`. Null: it does not have the file. */
+  /**
+   * The texts of the files, in the order of `COPIED_FILES`. An element is null if the primary does not have
+   * that file.
+   */
   readonly files: readonly (string | null)[];
 }
 
-/** The error is in PostgreSQL's words where the primary does not let this host in, or does not answer. */
+/**
+ * Asks the primary whether it has the standby's last WAL pages, and fetches its configuration files. If the
+ * primary refuses the login or does not answer, the error has PostgreSQL's message.
+ */
 export async function askPrimary(
   binDirectory: string,
   source: ReplicationConnection,
@@ -95,7 +119,8 @@ export async function askPrimary(
   const [newest, older = GONE] = asked.value.lines.slice(0, pieces.length);
   const files = asked.value.lines.slice(pieces.length);
   return ok({
-    // The segment before may be removed as soon as a new one begins.
+    // The primary may remove a segment as soon as the next one starts. If the older page is gone, the newest
+    // page is enough, provided that it has a timestamp.
     hasWal: newest === SAME && (older === SAME || (older === GONE && pieces[0]?.isDated === true)),
     files: files.map((text) => (text === "-" ? null : Buffer.from(text, "base64").toString("utf8"))),
   });
@@ -104,7 +129,10 @@ export async function askPrimary(
 const SAME = "true";
 const GONE = "gone";
 
-/** All timelines may have it. */
+/**
+ * Returns the query that compares a page with the primary's WAL. It tries the segment's files of all
+ * timelines, because any of them may have the page.
+ */
 function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): string {
   const segment = segmentName(FIRST_TIMELINE, lsn, segmentBytes).slice(8);
   const piece = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
@@ -112,15 +140,16 @@ function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): 
     FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`;
 }
 
-// The newest WAL in a directory, as bytes that every server with the same history has, too.
-
-/** The last two pages that were begun, the newest first. A standby that was just made may have only one. */
+/**
+ * Returns the last two WAL pages that have been written to, the newest first. Every server with the same
+ * history has the same bytes. A standby that was just created may have only one page.
+ */
 function newestPieces(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly WalPiece[] {
   const pieces: WalPiece[] = [];
   for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
     const { name, startLsn } = segment;
     if (pieces.length === PAGES) break;
-    // The same segment of an earlier timeline.
+    // This skips a segment that was already read on a later timeline.
     if (pieces.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
     const file = openIfThere(join(walDirectory, name));
     if (file === null) continue;

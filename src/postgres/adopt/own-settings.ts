@@ -1,10 +1,10 @@
-/** What guacamole would write on a host that it has not configured yet. */
+/** Computes the settings that guacamole would write on a host that it has not configured yet. */
 import type { ClusterId } from "../../base/ids.ts";
 import type { OwnSettings } from "../../cluster/adopt/host.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { type ConfigPlaces, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
 
-/** Of a server that follows nobody and is heard by nobody. */
+/** Placeholder settings for a server that has no upstream and listens on no TCP address. */
 export const UNCONFIGURED: ManagedSettings = {
   memberName: "guacamole",
   clusterId: "" as ClusterId,
@@ -15,7 +15,10 @@ export const UNCONFIGURED: ManagedSettings = {
   synchronousStandbyNames: null,
 };
 
-/** From the code that writes the files, so that the plan of a takeover cannot miss one. */
+/**
+ * Returns the settings for the plan of an adoption. They come from the code that writes the configuration
+ * files, so that the plan cannot miss one.
+ */
 export function ownSettingsOf(
   host: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">,
   places: ConfigPlaces & { readonly postgresLogFile: string },

@@ -1,3 +1,4 @@
+/** The configuration that `guacamole release` writes, so that PostgreSQL runs without guacamole. */
 import { dirname, join } from "node:path";
 import { atAddresses, type ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { MemberFiles } from "../conninfo.ts";
@@ -11,9 +12,11 @@ import {
 } from "../parameters/render-config.ts";
 
 /**
- * PostgreSQL's usual files, in its data directory.
+ * Returns the usual paths of PostgreSQL's files, inside its data directory.
  *
- * @param hasOwnTls the server's files are the owner's, so the member's certificate has others.
+ * @param refusesRevoked whether the server has a certificate revocation list.
+ * @param hasOwnTls whether the server's TLS files are the operator's own. The member's certificate then needs
+ * separate files.
  */
 export function usualPlaces(
   dataDirectory: string,
@@ -45,7 +48,10 @@ export function usualPlaces(
   };
 }
 
-/** The files that a standby needs besides the server's, each with its new place. */
+/**
+ * Returns the files that a standby needs to connect to its upstream, besides the server's TLS files. Each is
+ * a pair of its present and its new path.
+ */
 export function upstreamCopies(
   { asksPassword, upstream }: ManagedSettings,
   from: MemberFiles,
@@ -58,7 +64,10 @@ export function upstreamCopies(
   return names.map((name) => [from[name], to[name]]);
 }
 
-/** What guacamole sets to control a failover. Without it PostgreSQL's defaults are right, or what operators configured. */
+/**
+ * The parameters that guacamole sets only to control a failover. Without guacamole, PostgreSQL's defaults or
+ * the operator's values are right.
+ */
 const OF_FAILOVER: ReadonlySet<string> = new Set([
   "config_file",
   "promote_trigger_file",
@@ -73,22 +82,24 @@ const OF_FAILOVER: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The `postgresql.conf` of a server that guacamole lets go: the settings that were in force, but for those of a failover. Commits wait for
- * no standby.
+ * Renders the `postgresql.conf` of a released server. It has the settings that were in effect, except the
+ * ones that control a failover. Commits wait for no standby.
  *
- * @param base the data directory's own `postgresql.conf`. It stays in the middle, where it was included.
+ * @param base the text of the `postgresql.conf` in the data directory. It goes in the middle, where
+ * guacamole's file included it.
  */
 export function renderReleasedConf(settings: ManagedSettings, base: string, places: ConfigPlaces): string {
   const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
-  // Nobody would keep the addresses up to date.
+  // The upstream is given only by its name, because nothing would keep its resolved addresses up to date.
   const upstream = settings.upstream && atAddresses(settings.upstream, undefined);
   const owned = ownedSettings({ ...settings, upstream, synchronousStandbyNames: null }, places);
-  // Each stands once: whoever edits a line that a later one overrules sees no effect.
+  // Each parameter appears only once, because editing a line that a later one overrides would have no effect.
   const later = new Set([
     ...Object.keys(settings.parameters ?? {}),
     ...[...owned.keys()].filter((name) => !OF_FAILOVER.has(name)),
   ]);
-  // The file is in each backup. With these paths, a server that is started on a copy would work in the original.
+  // These paths are left out, because the file is in every backup. With them, a server that is started on a
+  // copy would work in the original data directory.
   const isImplied = (name: string) =>
     name === "data_directory" ||
     (["hba_file", "ident_file"].includes(name) && dirname(places.hbaFile) === places.dataDirectory);

@@ -1,4 +1,7 @@
-/** The parameters that a running server gives its sessions, whatever the one that asks has of its own. */
+/**
+ * Reads the server-wide parameter values of a running server, even where the querying session has different
+ * values.
+ */
 
 import type {
   ExistingParameter,
@@ -9,12 +12,18 @@ import { textOf } from "../../cluster/adopt/settings.ts";
 import { normalizeValue } from "../../cluster/parameters/parameter-value.ts";
 import { isSameValue } from "../../cluster/parameters/shown-value.ts";
 
-/** Where a server that is ours already is asked: what guacamole sets there is nobody's setting. */
+/**
+ * The pattern of guacamole's own configuration files. They exist if the server is already managed, and their
+ * values are not the operator's settings.
+ */
 const OUR_FILES = "'%.guacamole/(postgresql|wal-buffers).conf'";
 
 /**
- * `reset_val`, because `setting` goes through a hook: it is 0 for keepalives on a Unix socket, and `(disabled)` for an `archive_command` that is
- * not used. Settings of applications are not in `pg_settings`: their names are in the files, or on the command line.
+ * Returns all parameters with their sources, as one JSON array.
+ *
+ * It reads `reset_val`, because `setting` goes through a show hook: `setting` is 0 for the keepalive
+ * parameters on a Unix socket, and `(disabled)` for an unused `archive_command`. Custom parameters of
+ * applications are not in `pg_settings`, so their names are taken from the files and the command line.
  *
  * @see https://www.postgresql.org/docs/current/view-pg-settings.html
  */
@@ -44,24 +53,34 @@ export const PARAMETERS_QUERY = `
     'typed', typed.setting) ORDER BY name)
   FROM (TABLE known UNION ALL TABLE of_applications) AS every LEFT JOIN files USING (name) LEFT JOIN typed USING (name)`;
 
-/** An entry of the answer to `PARAMETERS_QUERY`. */
+/** An element of the result of `PARAMETERS_QUERY`. */
 export interface ParameterRow extends ExistingParameter {
+  /** PostgreSQL's built-in default, `boot_val`. */
   readonly builtIn: string;
   readonly source: string;
   readonly file: string | null;
-  /** What the files say now. Null: nothing. */
+  /** The value that the configuration files have at present. Null if they do not set the parameter. */
   readonly inFiles: string | null;
-  /** The same for the command line. */
+  /** The value on the server's command line. Null if the command line does not set the parameter. */
   readonly typed: string | null;
 }
 
-/** The session has a value of its own: only the files and the command line show the server's. */
+/**
+ * With these sources in `pg_settings`, the session has its own value, and only the files and the command line
+ * show the server's.
+ */
 const OF_THE_SESSION = new Set(["global", "database", "user", "database user", "client", "session"]);
-/** The same where PostgreSQL has computed the value from theirs, or guacamole's file has another. */
+/**
+ * With these sources, `pg_settings` hides the configured value: the session has its own, PostgreSQL has
+ * computed one from the configured value, or guacamole's file overrides it.
+ */
 const HIDING = new Set([...OF_THE_SESSION, "override", "guacamole"]);
 const GIVEN = new Set(["command line", "environment variable"]);
 
-/** What somebody has set, in the words of the files where those are in force; and all values. */
+/**
+ * Returns the settings that somebody has configured, the values in the files that are not in effect, and the
+ * values of all parameters. A setting is spelled as in the files if their value is in effect.
+ */
 export function settingsInForce(
   rows: readonly ParameterRow[],
 ): Required<Pick<ExistingServer, "settings" | "parameters" | "pending">> {
@@ -87,14 +106,17 @@ function settingOf(row: ParameterRow): ExistingSetting | null {
   return source === "configuration file" ? { name, value: running, source: from } : null;
 }
 
-/** The files have a value that waits for a reload or a restart, or that PostgreSQL refuses. */
+/** Checks whether the files have a value that waits for a reload or a restart, or that PostgreSQL rejects. */
 function isPending(row: ParameterRow): boolean {
   const { source, inFiles } = row;
   if (inFiles === null || HIDING.has(source) || source === "command line") return false;
   return !isSameValue(normalized(row, inFiles) ?? inFiles, row);
 }
 
-/** Null: it is no value of this parameter. */
+/**
+ * Returns the value as `pg_settings` would show it, or null if the text is not a valid value of this
+ * parameter.
+ */
 function normalized(row: ExistingParameter, text: string): string | null {
   const value = normalizeValue(text, { ...row, min: null, max: null });
   return value.ok ? value.value : null;

@@ -1,4 +1,7 @@
-/** Asks a PostgreSQL that guacamole did not start for its slots, and for where its rules are. Changes nothing. */
+/**
+ * Queries a PostgreSQL that guacamole did not start for its slots, its subscriptions, and the paths and
+ * errors of its `pg_hba.conf` and `pg_ident.conf`. Nothing is changed.
+ */
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { AccessFacts } from "../../cluster/adopt/access-facts.ts";
@@ -6,10 +9,13 @@ import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/adopt/slot-facts.ts
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { ask, type ExistingSocket } from "./existing-server.ts";
 
-/** One of the two files of rules, as the server sees it now. */
+/** `pg_hba.conf` or `pg_ident.conf`, with the errors that the server finds in its present contents. */
 export interface SeenRuleFile {
   readonly path: string;
-  /** A null file is this one: PostgreSQL 15 does not say. */
+  /**
+   * The lines that PostgreSQL would not load. A `file` of null stands for `path`, because PostgreSQL 15 does
+   * not report the file.
+   */
   readonly errors: readonly {
     readonly file: string | null;
     readonly line: number | null;
@@ -22,17 +28,23 @@ export interface SlotsAndAccess {
   readonly access: Omit<AccessFacts, "hba" | "ident" | "systemUser">;
   readonly hba: SeenRuleFile;
   readonly ident: SeenRuleFile;
-  /** When it last read its configuration, since 1970. */
+  /** When the server last loaded its configuration, in milliseconds since 1970. */
   readonly loadedAtMs: number;
 }
 
-/** A rule that can match nobody has an error, too, but is loaded: it has its fields. */
+/**
+ * Returns the SQL for a `SeenRuleFile`. A rule that can never match has an error too, but PostgreSQL loads
+ * it. Such a rule has its fields, and so is left out.
+ */
 const ruleFile = (setting: string, view: string, field: string) => `
   jsonb_build_object('path', current_setting('${setting}'), 'errors', (
     SELECT coalesce(jsonb_agg(jsonb_build_object('file', to_jsonb(line)->'file_name', 'line', line_number, 'text', error)), '[]')
     FROM ${view} AS line WHERE error IS NOT NULL AND ${field} IS NULL))`;
 
-/** Columns that only later versions have are read from the row as JSON. */
+/**
+ * Columns that only later versions of PostgreSQL have are read from the row as JSON, so that the query runs
+ * on all versions.
+ */
 const QUERY = `
   SELECT jsonb_build_object(
     'slots', jsonb_build_object(
@@ -69,12 +81,12 @@ const QUERY = `
     'ident', ${ruleFile("ident_file", "pg_ident_file_mappings", "map_name")},
     'loadedAtMs', extract(epoch FROM pg_conf_load_time()) * 1000)`;
 
-/** The error is in PostgreSQL's words. */
+/** Runs the query on the existing server. The error has PostgreSQL's message. */
 export async function readSlotsAndAccess(
   binDirectory: string,
   socket: ExistingSocket,
 ): Promise<Result<SlotsAndAccess, string>> {
   const read = await ask(binDirectory, socket, [QUERY]);
-  // The server's own answer to our own query: its form is known.
+  // The cast is safe, because this is the server's answer to guacamole's own query.
   return read.ok ? ok(parseJson(read.value.lines[0] ?? "") as SlotsAndAccess) : err(read.error.message);
 }

@@ -1,9 +1,10 @@
 /**
- * Keeps a member's data from being started without guacamole. A primary's data has no `standby.signal`, so after a failover such a
- * server would be a second primary.
+ * The start guard keeps a member's data from being started without guacamole. A primary's data has no
+ * `standby.signal`, so after a failover such a server would be a second primary.
  *
- * The guard is in the supervisor's state directory, and configuration files only include it. So it is in no backup, and it ends when
- * any release of guacamole lets the server go.
+ * The guard is a few settings with which a start fails. They are in the supervisor's state directory, and
+ * configuration files only include them. So the guard is in no backup, and it stops applying when `guacamole
+ * release` of any version releases the server.
  */
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { open, readFile, stat } from "node:fs/promises";
@@ -18,49 +19,68 @@ export interface GuardPlaces {
   readonly identFile: string;
 }
 
-/** PostgreSQL and the backup tools leave files with this prefix out: a copy starts, also on the same host. */
+/**
+ * The name of the file in the data directory that includes the guard. PostgreSQL and the backup tools skip
+ * files with the prefix `pgsql_tmp`, so a copy from a backup starts, even on the same host.
+ */
 const POINTER = "pgsql_tmp.guacamole";
+/** The line in the data directory's `postgresql.conf` that includes the guard, for data that was adopted. */
 const OWN_LINE = `include_if_exists = '${POINTER}'  # Only guacamole starts this server. Backups do not have that file.`;
-/** For data that was not taken over. A clone with the other line has its host close former services, and here there are none. */
+/**
+ * The include line for data that was not adopted. A clone with `OWN_LINE` makes its host disable the former
+ * services, and data that was not adopted has none.
+ */
 const PLAIN_LINE = `include_if_exists = '${POINTER}'  # Start guacamole, not this server. Backups do not have that file.`;
-/** No PostgreSQL knows this parameter. Debian's psql, which finds the socket in the same file, passes over it. */
+/**
+ * No PostgreSQL knows this parameter, so a server that reads it does not start. Debian's `psql`, which looks
+ * up the socket in the same file, ignores it.
+ */
 const STOPPER = "only_guacamole_starts_this_server";
+/** The line in the guard for outside configurations that shows that the data was adopted. */
 const TAKEN_OVER = `${STOPPER} = on`;
 const WRITTEN = "# Written by guacamole. 'guacamole release' lets PostgreSQL start without it.";
 
-/** For a configuration outside the data directory, which nothing of guacamole's reads. */
+/**
+ * Returns the path of the guard for configurations outside the data directory. guacamole's own server never
+ * reads this file.
+ */
 export function guardFileOf({ stateDirectory }: Pick<GuardPlaces, "stateDirectory">): string {
   return join(stateDirectory, "guard-former.conf");
 }
 
-/** What the data directory's own configuration includes. */
+/** Returns the path of the guard that the `postgresql.conf` in the data directory includes. */
 export function ownGuardFileOf({ stateDirectory }: Pick<GuardPlaces, "stateDirectory">): string {
   return join(stateDirectory, "guard.conf");
 }
 
-/** The line for a configuration outside the data directory. */
+/** Returns the line that includes the guard in a configuration outside the data directory. */
 export function guardLineOf(places: Pick<GuardPlaces, "stateDirectory">): string {
   return `include_if_exists = ${quoteSetting(guardFileOf(places))}`;
 }
 
-/** Whether this host has the guard of a takeover, or its data is a copy from a host that has it. */
+/** Checks whether this host has the guard of an adoption, or its data was copied from a host that has it. */
 export function isGuarded(places: GuardPlaces): boolean {
   return hasLine(textOf(guardFileOf(places)), TAKEN_OVER) || hasLine(textOf(baseFileOf(places)), OWN_LINE);
 }
 
-/** Writes what is missing of the guard. @param isTakenOver configurations outside the data directory are closed by it, too. */
+/**
+ * Writes the missing parts of the guard.
+ * @param isTakenOver whether the data was adopted. The guard for configurations outside the data directory is
+ * then written too.
+ */
 export function writeGuard(places: GuardPlaces, isTakenOver = true): void {
   const { dataDirectory, stateDirectory, identFile } = places;
   const ownFile = ownGuardFileOf(places);
   const hbaFile = join(stateDirectory, "guard-hba.conf");
-  // The data directory's own file is also read by guacamole's server and by pg_upgrade's. So this sets only what every release of
-  // guacamole sets itself, and what pg_upgrade either sets or can live with. Commits wait for no standby here: `postgres --single`
-  // reads this too, and would hang.
+  // guacamole's server and the servers of `pg_upgrade` also read the data directory's `postgresql.conf`. So
+  // the guard sets only parameters that every release of guacamole overrides, and that `pg_upgrade` overrides
+  // or tolerates. It does not make commits wait for a standby, because `postgres --single` reads the guard
+  // too, and would hang.
   const own = [
     "listen_addresses = ''",
-    // PostgreSQL ends with this path in its message.
+    // PostgreSQL exits with this path in its error message, which explains the failure.
     "unix_socket_directories = '/only guacamole starts this server'",
-    // For a command line that names other sockets.
+    // These two lines apply if a command line names other sockets.
     `hba_file = ${quoteSetting(hbaFile)}`,
     `ident_file = ${quoteSetting(identFile)}`,
   ];
@@ -71,16 +91,19 @@ export function writeGuard(places: GuardPlaces, isTakenOver = true): void {
   const baseFile = baseFileOf(places);
   const line = isTakenOver ? OWN_LINE : PLAIN_LINE;
   if (hasLine(textOf(baseFile), line)) return;
-  // It may have any encoding.
+  // The file may have any encoding, and `latin1` preserves its bytes.
   const base = existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "latin1")).replace(/\n+$/, "") : "";
   writeDataFile(baseFile, (put) => put(Buffer.from(`${base}\n\n${line}\n`, "latin1")), baseFile);
 }
 
-/** With it a configuration outside the data directory starts no server, and leads Debian's tools to an empty directory without a server. */
+/**
+ * Writes the guard for configurations outside the data directory. A configuration that includes it starts no
+ * server, and directs Debian's tools to an empty directory in which no server runs.
+ */
 export function writeFormerGuard(places: Pick<GuardPlaces, "stateDirectory">, isTakenOver: boolean): void {
-  // `pg_ctlcluster` ends with this name in its message.
+  // `pg_ctlcluster` exits with this directory's name in its error message, which explains the failure.
   const empty = join(places.stateDirectory, STOPPER);
-  // Debian's timers for backups ask for its owner.
+  // The directory must exist, because Debian's backup timers look up its owner.
   mkdirSync(empty, { recursive: true });
   write(
     guardFileOf(places),
@@ -95,14 +118,20 @@ function write(file: string, ...lines: readonly string[]): void {
   if (textOf(file) !== text) writeDataFile(file, text);
 }
 
-/** Whether the data directory has its part of the guard. */
+/**
+ * Checks whether the data directory has its part of the guard: the include line, and the file that this line
+ * names.
+ */
 export async function isDataGuarded(places: GuardPlaces): Promise<boolean> {
   const base = await unlessMissing(readFile(baseFileOf(places), "utf8"));
   const pointer = await unlessMissing(stat(guardPointerOf(places.dataDirectory)));
   return pointer !== null && [OWN_LINE, PLAIN_LINE].some((line) => hasLine(base ?? "", line));
 }
 
-/** Changes when somebody writes or removes a file of that part. It reads none. */
+/**
+ * Returns a string that changes when `postgresql.conf` or the guard's file in the data directory is written
+ * or removed. It only calls `stat`, and reads neither file.
+ */
 export async function guardStampOf(places: GuardPlaces): Promise<string> {
   const base = await unlessMissing(stat(baseFileOf(places)));
   const pointer = await unlessMissing(stat(guardPointerOf(places.dataDirectory)));
@@ -110,17 +139,20 @@ export async function guardStampOf(places: GuardPlaces): Promise<string> {
 }
 
 /**
- * Cuts guacamole's options off `postmaster.opts`: `pg_ctl restart` would start the server with them, and they override the guard.
+ * Removes guacamole's options from `postmaster.opts`. `pg_ctl restart` would start the server with them, and
+ * they override the guard.
  *
- * The file stays, since it shows how far a start has come. It is cut in place, which needs no space and cannot bring back a file that the
- * next start has removed. Another starter's options stay, too: a takeover reads them.
+ * The file itself stays, because it shows how far a start has progressed. It is truncated in place, which
+ * needs no free space and cannot recreate a file that the next start has removed. If another program has
+ * started the server, its options are not removed, because an adoption reads them.
  */
 export async function dropStartOptions({ dataDirectory, stateDirectory }: GuardPlaces): Promise<void> {
   const path = join(dataDirectory, "postmaster.opts");
   const ownOption = `"config_file=${stateDirectory}/`;
-  // PostgreSQL ends the line when it has written all of it.
+  // The newline shows that PostgreSQL has finished writing the line.
   const isOwn = (line: Buffer | null) => line?.includes(ownOption) === true && line.includes("\n");
-  // Most looks find nothing to do, and those work on a disk that has become read-only.
+  // The file is first opened only for reading. Most checks find nothing to do, and so succeed even on a disk
+  // that has become read-only.
   if (!isOwn(await unlessMissing(readFile(path)))) return;
   await using file = await unlessMissing(open(path, "r+"));
   if (file === null) return;
@@ -132,12 +164,12 @@ export async function dropStartOptions({ dataDirectory, stateDirectory }: GuardP
   await file.sync();
 }
 
-/** The text of the data directory's `postgresql.conf` without the guard's line. */
+/** Returns the text of the data directory's `postgresql.conf` without the line that includes the guard. */
 export function withoutGuard(base: string): string {
   return base.replace(`${OWN_LINE}\n`, "").replace(`${PLAIN_LINE}\n`, "");
 }
 
-/** The file in the data directory that this line names. */
+/** Returns the path of the file in the data directory through which `postgresql.conf` includes the guard. */
 export function guardPointerOf(dataDirectory: string): string {
   return join(dataDirectory, POINTER);
 }

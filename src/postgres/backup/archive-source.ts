@@ -1,4 +1,7 @@
-/** The WAL that a recovery of a data directory would get: from the archive, or else from its `pg_wal`. */
+/**
+ * Provides the WAL that a recovery of a data directory would get: each file comes from the archive, or else
+ * from the directory's `pg_wal`.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -16,17 +19,23 @@ export interface ArchiveReading {
   readonly control: ControlData;
   readonly major: number;
   readonly restoreCommand: string;
-  /** Absent: the newest that continues the data. */
+  /** The timeline history to follow. If absent, the newest history that continues the data is followed. */
   readonly history?: History | undefined;
   readonly signal: AbortSignal;
 }
 
-/** PostgreSQL leaves directories in `pg_wal` alone. */
+/** The directory for fetched files. It can lie in `pg_wal`, because PostgreSQL ignores directories there. */
 const FETCHED = "pg_wal/guacamole-ahead";
-/** A search comes back to the files that it has had last. */
+/**
+ * How many fetched files are cached. A search of the WAL often returns to the files that it has read last.
+ */
 const KEPT_MAX = 6;
 
-/** To `read` a file that `restore_command` does not return is the end of the WAL, as to PostgreSQL. @throws {UnknownWalFormat} */
+/**
+ * Calls `read` with a source of the WAL, and removes the fetched files afterwards. As in PostgreSQL, the WAL
+ * ends at a file that neither `restore_command` nor `pg_wal` provides.
+ * @throws {UnknownWalFormat}
+ */
 export async function withArchive<T>(
   reading: ArchiveReading,
   read: (source: WalSource) => Promise<T>,
@@ -64,7 +73,10 @@ function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bri
   };
 }
 
-/** It counts up through the history files, as PostgreSQL does. */
+/**
+ * Determines the timeline history to follow. It counts up through the timeline history files, as PostgreSQL
+ * does.
+ */
 async function historyOf({ control, history: wanted }: ArchiveReading, bring: Bring): Promise<History> {
   if (wanted !== undefined && wanted.ancestors.length > 0) return wanted;
   const position = { timeline: control.checkpointTimeline, lsn: control.checkpointLsn };

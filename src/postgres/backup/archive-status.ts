@@ -1,8 +1,11 @@
 /**
- * Which WAL files the archive has, as `pg_wal/archive_status` says it: `NAME.done`, or `NAME.ready` while the file waits for PostgreSQL's
- * archiver. A standby marks everything that it receives as done, so what its primary had not archived yet would be archived by nobody.
+ * Determines which WAL files the archive has, and reads and writes the archive status files in
+ * `pg_wal/archive_status`. `NAME.done` means archived, and `NAME.ready` means that the file waits for
+ * PostgreSQL's archiver. A standby creates `.done` for everything that it receives, so nobody would archive
+ * the WAL that its lost primary had not archived yet.
  *
- * A file without a mark is safe: PostgreSQL neither removes nor archives it, and marks it as ready once it would remove it.
+ * A WAL file without a status file is safe. PostgreSQL neither removes nor archives it, and creates `.ready`
+ * for it when it would otherwise remove it.
  *
  * @see https://www.postgresql.org/docs/current/continuous-archiving.html
  */
@@ -16,22 +19,23 @@ import { syncDirectory } from "../../disk/durable-file.ts";
 import { touchDataFile } from "../data-files.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
+/** The suffix of a WAL file's archive status file, or null if it has no status file. */
 export type ArchiveMark = "done" | "ready" | null;
 
-/** The history of a server, and what is known of its archive. */
+/** A server's timeline history, and what is known of its archive. */
 export interface ArchivedHistory {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
   readonly segmentBytes: number;
-  /** The archive has this WAL file and all before it. Null: none is known to be there. */
+  /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
   readonly lastWal: string | null;
-  /** As in `NotedArchive`. */
+  /** The ancestors of the timeline of `lastWal`, as in `NotedArchive`. */
   readonly lastAncestors?: readonly Ancestor[];
 }
 
 /**
- * The files in `names` that belong to this history, and are not known to be in the archive. PostgreSQL archives in the order of their
- * names, the histories of timelines first.
+ * Lists the files in `names` that belong to the server's history, and are not known to be in the archive. The
+ * result relies on PostgreSQL archiving files in the order of their names, with timeline history files first.
  */
 export function unarchivedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
   const { lastWal, timeline, ancestors, segmentBytes } = history;
@@ -54,8 +58,10 @@ export function unarchivedAmong(names: readonly string[], history: ArchivedHisto
 }
 
 /**
- * The name up to which the archive has the files of this history. That is `lastWal`, unless its timeline was given up: then it vouches only for
- * the whole segments before the two histories part. Null: for nothing, as far as is known.
+ * Returns the name up to which the archive has the files of the server's history. That is `lastWal`, unless
+ * its timeline was abandoned. In that case only the complete segments before the two histories diverge are
+ * known to be archived.
+ * @returns null if no file is known to be archived.
  */
 export function vouchedWal(history: ArchivedHistory): string | null {
   const { lastWal, lastAncestors = [], timeline, ancestors, segmentBytes } = history;
@@ -67,21 +73,25 @@ export function vouchedWal(history: ArchivedHistory): string | null {
     if (ours?.timeline !== theirs.timeline) break;
     const lsn = Math.max(0, Math.min(ours.endLsn, theirs.endLsn) - segmentBytes) as Lsn;
     vouched = segmentName(ours.timeline, lsn, segmentBytes);
-    // From here on the same number may mean another timeline.
+    // After the histories diverge, the same number may mean different timelines.
     if (ours.endLsn !== theirs.endLsn) break;
   }
   return vouched;
 }
 
-/** The files in `names` that belong to this history, and that `lastWal` does not vouch for because its timeline was given up. */
+/**
+ * Lists the files in `names` that belong to the server's history and are not known to be archived, if the
+ * timeline of `lastWal` was abandoned. Otherwise the list is empty.
+ */
 export function doubtedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
   const lastWal = vouchedWal(history);
   return lastWal === history.lastWal ? [] : unarchivedAmong(names, { ...history, lastWal });
 }
 
 /**
- * The first WAL file of `names` if it does not go on where the archive ends: what was between them is lost to the archive. Null: there is no
- * such gap.
+ * Returns the first unarchived segment in `names` if it does not continue where the archive ends. The WAL in
+ * between is then missing from the archive.
+ * @returns null if there is no such gap.
  */
 export function firstAfterGap(names: readonly string[], history: ArchivedHistory): string | null {
   const { lastWal, segmentBytes } = history;
@@ -94,15 +104,15 @@ export function firstAfterGap(names: readonly string[], history: ArchivedHistory
     null,
   );
   if (last === null || first === null) return null;
-  // A lost primary may have archived beyond the point where this history left its timeline.
+  // A lost primary may have archived WAL beyond the point where this history branches off its timeline.
   const leftAtLsn = history.ancestors.find(({ timeline }) => timeline === last.timeline)?.endLsn ?? Infinity;
   return first.startLsn > Math.min(last.startLsn + segmentBytes, leftAtLsn) ? first.name : null;
 }
 
-/** Without that of a `.partial` file. */
+/** The length of a segment's file name, without the suffix `.partial`. */
 const SEGMENT_NAME_LENGTH = 24;
 
-/** The marks of all files that have one. */
+/** Returns the archive status of every WAL file that has a status file. */
 export function readArchiveMarks(walDirectory: string): ReadonlyMap<string, ArchiveMark> {
   const marks = new Map<string, ArchiveMark>();
   const directory = join(walDirectory, STATUS_DIRECTORY);
@@ -113,7 +123,10 @@ export function readArchiveMarks(walDirectory: string): ReadonlyMap<string, Arch
   return marks;
 }
 
-/** Gives a file another mark. PostgreSQL may do so at the same time: then the file has one of both. */
+/**
+ * Sets a WAL file's archive status, or removes its status file if the status is null. PostgreSQL may change
+ * the status at the same time, and the file then ends up with one of the two.
+ */
 export function setArchiveMark(walDirectory: string, name: string, mark: ArchiveMark): void {
   const pathOf = (each: string) => join(walDirectory, STATUS_DIRECTORY, `${name}.${each}`);
   const other = mark === "done" ? "ready" : "done";
@@ -125,7 +138,7 @@ export function setArchiveMark(walDirectory: string, name: string, mark: Archive
   else touchDataFile(pathOf(mark));
 }
 
-/** What was marked survives a power failure. */
+/** Syncs the directory of archive status files, so that changes to them survive a power failure. */
 export function syncArchiveMarks(walDirectory: string): void {
   syncDirectory(join(walDirectory, STATUS_DIRECTORY));
 }

@@ -1,4 +1,7 @@
-/** WAL files from the archive: which ones a standby needs, and whether a file is one of them. */
+/**
+ * Determines which WAL files a standby needs from the archive, and checks that a fetched file is the expected
+ * segment.
+ */
 import { closeSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -11,16 +14,16 @@ import { isUnwritten } from "../wal/wal-pages.ts";
 import { endsWithSwitch } from "../wal/wal-records.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm, type WalSegment } from "../wal/wal-segments.ts";
 
-/** The history of a primary. */
+/** A primary's timeline history. */
 export interface ArchivedTimelines {
   readonly timeline: TimelineId;
-  /** Oldest first. */
+  /** The ancestors of the timeline, oldest first. */
   readonly ancestors: readonly Ancestor[];
 }
 
 /**
- * The segments from `fromLsn` until `toLsn`, under the names that PostgreSQL looks for: a segment in which a timeline began has its
- * name, and begins with the end of its parent.
+ * Lists the segments from `fromLsn` up to `toLsn`, under the names that PostgreSQL searches for. A segment in
+ * which a timeline started has that timeline's name, and starts with the last WAL of the parent timeline.
  */
 export function segmentsBetween(
   { timeline, ancestors }: ArchivedTimelines,
@@ -38,13 +41,18 @@ export function segmentsBetween(
   return segments;
 }
 
-/** XLogLongPageHeaderData of a segment's first page: the timeline, the position, the system's identifier. */
+/**
+ * The size of `XLogLongPageHeaderData` on a segment's first page, and the offsets of the timeline and the
+ * system identifier in it.
+ */
 const LONG_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
 
 /**
- * What is wrong with a file that came from the archive. Null: it is this complete segment, of this system.
+ * Returns what is wrong with a file from the archive, or null if it is the expected segment, is complete, and
+ * belongs to this system.
  *
- * @param own the part of the same segment that is here already, which must be the same WAL. Null: there is none.
+ * @param localFile the path of the part of the same segment that this member already has, which must contain
+ * the same WAL. Null if there is none.
  */
 export function whyNotSegment(
   file: string,
@@ -78,7 +86,10 @@ export function whyNotSegment(
 
 const IS_LITTLE = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 
-/** The last page that was written may be written further. */
+/**
+ * Checks whether the fetched file starts with the same pages as the local file. The local file's last written
+ * page is not compared, because more WAL may have been added to that page since.
+ */
 function isContinued(present: number, fetched: number, startLsn: Lsn, form: WalForm): boolean {
   const { segmentBytes, pageBytes } = form;
   const [one, other] = [Buffer.alloc(pageBytes), Buffer.alloc(pageBytes)];
@@ -91,7 +102,10 @@ function isContinued(present: number, fetched: number, startLsn: Lsn, form: WalF
   return true;
 }
 
-/** Whether a segment's file in `directory` has every whole record of the file in `ownDirectory` that it is about to replace. */
+/**
+ * Checks whether a segment's file in `directory` has every complete record of the file in `ownDirectory` that
+ * it is about to replace.
+ */
 export async function hasAllRecordsOf(
   directory: string,
   ownDirectory: string,

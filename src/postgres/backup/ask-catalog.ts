@@ -1,27 +1,35 @@
-/** Reads the catalogs of a server on this host, for a search or a copy. */
+/** Reads the catalogs of a server on this host, for a search of the WAL or for a temporary copy. */
 import { parseJson } from "../../base/nesting.ts";
 import { psql, type SuperuserSession } from "../psql.ts";
 import { programSession } from "../session-settings.ts";
 
 export interface AskedServer {
-  /** Null: the server is not running. */
+  /** The server's Unix socket. Null if the server is not running. */
   readonly socket: SuperuserSession["socket"] | null;
   readonly binDirectory: string;
   readonly major: number;
   readonly signal: AbortSignal;
 }
 
-/** Runs a script of `psql` as the superuser. @returns the lines of its output. @throws {Error} with the server's message. */
+/**
+ * Runs a `psql` script in a database as the superuser.
+ * @returns the lines of its output.
+ * @throws {Error} with the server's message.
+ */
 export async function runIn({ socket, major, ...run }: AskedServer, database: string, script: string) {
   if (socket === null) throw new Error("PostgreSQL is not running on this host. Name another --member");
-  // A catalog may be locked, and a session must not wait for it for ever.
+  // `lock_timeout` is set because a catalog may be locked, and the session must not wait for ever.
   const settings = { ...programSession(major), lock_timeout: "30s", client_encoding: "UTF8" };
   const done = await psql({ ...run, script, session: { kind: "superuser", socket, database, settings } });
   if (!done.ok) throw new Error(done.error.why);
   return done.value.lines;
 }
 
-/** @param database absent for a query that any database can answer. People may have dropped `postgres`. */
+/**
+ * Runs a query and returns its rows.
+ * @param database absent for a query that any database can answer. The query then runs in `postgres`, or in
+ * `template1` if that fails, because users may have dropped `postgres`.
+ */
 export async function rowsOf<Row>(server: AskedServer, query: string, database?: string): Promise<Row[]> {
   const ask = (name: string) => runIn(server, name, `SELECT to_json(found) FROM (${query}) AS found`);
   const lines = await (database === undefined
@@ -30,7 +38,7 @@ export async function rowsOf<Row>(server: AskedServer, query: string, database?:
   return lines.map((line) => parseJson(line) as Row);
 }
 
-/** The names of the server's databases, by OID. */
+/** Returns the names of the server's databases, by OID. */
 export async function databasesOf(server: AskedServer): Promise<ReadonlyMap<string, string>> {
   const rows = await rowsOf<{ oid: string; datname: string }>(server, "SELECT oid, datname FROM pg_database");
   return new Map(rows.map(({ oid, datname }) => [oid, datname]));

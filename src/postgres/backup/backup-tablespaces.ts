@@ -1,6 +1,7 @@
 /**
- * The tablespaces of a base backup. A backup of guacamole's has them inside its own directory, and relative links to them in `pg_tblspc`:
- * so a copy of it shares nothing, neither with the backup nor with a server.
+ * Handles the tablespaces of a base backup. A backup that guacamole takes holds its tablespaces inside its
+ * own directory, with relative links to them in `pg_tblspc`. So a copy of the backup shares no files with the
+ * backup or with any server.
  */
 import { existsSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { chmod, readdir, rm, symlink, writeFile } from "node:fs/promises";
@@ -8,27 +9,43 @@ import { basename, isAbsolute, join } from "node:path";
 import { removeDurably, syncDirectory, syncPath } from "../../disk/durable-file.ts";
 import { homeOf, linksOf } from "../tablespaces.ts";
 
-/** In a backup: a directory for each tablespace, named by its OID, and the list of their homes. */
+/**
+ * The directory in a backup that holds one subdirectory for each tablespace, named by its OID, and the list
+ * of their original locations.
+ */
 export const TABLESPACES = "guacamole-tablespaces";
 
-/** With this file PostgreSQL makes the links anew when it starts, to where the tablespaces were. */
+/**
+ * The file from which PostgreSQL recreates the links in `pg_tblspc` when it starts. The links then point to
+ * the tablespaces' original locations.
+ */
 export const TABLESPACE_MAP = "tablespace_map";
 
-/** It has the form of `tablespace_map`, which PostgreSQL must not find. */
+/**
+ * The file with the tablespaces' original locations. It has the format of `tablespace_map`, but another name,
+ * so that PostgreSQL does not use it.
+ */
 const HOMES = join(TABLESPACES, "homes");
 
-/** In the same form: pgBackRest restores no `tablespace_map`, and no data says it on a new host, or after `DROP TABLESPACE`. */
+/**
+ * A file in the format of `tablespace_map`, which is written into the data directory before a backup starts.
+ * It is needed because pgBackRest restores no `tablespace_map`, and because the member's data does not show
+ * the locations on a new host, or after `DROP TABLESPACE`.
+ */
 export const NOTED_HOMES = "guacamole-state.homes";
 
-/** Directories of tablespaces, by their OIDs. */
+/** The directories of tablespaces, by their OIDs. */
 export type Locations = ReadonlyMap<string, string>;
 
-/** As the links say, which is how the server names them to `pg_basebackup`. */
+/**
+ * Returns the tablespaces' locations from the links in `pg_tblspc`. The server reports the same paths to
+ * `pg_basebackup`.
+ */
 export function locationsOf(dataDirectory: string): Locations {
   return new Map(linksOf(dataDirectory).map((link) => [basename(link), readlinkSync(link)]));
 }
 
-/** Why a server with these tablespaces cannot be copied. Null: it can. */
+/** Returns why a server with these tablespaces cannot be copied, or null if it can. */
 export function whyNotMappable(locations: Locations): string | null {
   const [oid, location] = [...locations].find(([, each]) => !isAbsolute(each)) ?? [];
   if (oid === undefined) return null;
@@ -36,10 +53,11 @@ export function whyNotMappable(locations: Locations): string | null {
 }
 
 /**
- * Makes a new backup independent of the place where it lies, and records where its tablespaces belong.
+ * Makes a new backup independent of its own path, by making its tablespace links relative. It also records
+ * the tablespaces' original locations.
  *
- * @param locations of the server, when the backup began.
- * @throws {Error} if the backup has another tablespace.
+ * @param locations the server's tablespaces at the time when the backup started.
+ * @throws {Error} if the backup has a tablespace that is not among them.
  */
 export async function encloseTablespaces(backup: string, locations: Locations): Promise<void> {
   const links = join(backup, "pg_tblspc");
@@ -59,23 +77,32 @@ export async function encloseTablespaces(backup: string, locations: Locations): 
   for (const path of [links, join(backup, HOMES), join(backup, TABLESPACES)]) await syncPath(path);
 }
 
-/** One line of such a file. */
+/** Formats one line of a file in the format of `tablespace_map`. */
 export function homeLine(oid: string, location: string): string {
   return `${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`;
 }
 
-/** As they were just before the backup began, so it may lack one of them. */
+/**
+ * Returns the tablespace locations that were recorded just before the backup started. A tablespace that was
+ * created right after that is missing.
+ */
 export function notedHomes(backup: string): Locations {
   return new Map(readMap(join(backup, NOTED_HOMES)));
 }
 
-/** Where a backup says that its tablespaces belong. One of another tool may say nothing. */
+/**
+ * Returns the original locations that a backup records for its tablespaces. A backup of another tool may
+ * record none.
+ */
 export function recordedHomes(backup: string): Locations {
   const lines = [HOMES, TABLESPACE_MAP].flatMap((name) => readMap(join(backup, name)));
   return new Map(lines.map(([oid, path]) => [oid, homeOf(path)]));
 }
 
-/** Makes the links that PostgreSQL would make of `tablespace_map`, which a recovering server may not. */
+/**
+ * Creates the links that PostgreSQL would create from `tablespace_map`, and removes that file. The recovering
+ * server is not permitted to create them itself.
+ */
 export function linkMapped(backup: string): void {
   const [map, links] = [join(backup, TABLESPACE_MAP), join(backup, "pg_tblspc")];
   if (!existsSync(map) || !existsSync(join(backup, "backup_label"))) return;

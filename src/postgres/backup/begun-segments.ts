@@ -1,10 +1,15 @@
 /**
- * Completes the segment in which a timeline began. It exists under two names: the parent timeline's, up to the fork, and the new
- * timeline's. A standby that follows a new primary receives the new file from its start, although it has replayed the old one long ago.
- * If that primary is lost before the new file is as complete as the old one, PostgreSQL finds no way back: at a start, and at the end
- * of a recovery, it reads only the newest timeline's file, and takes its end for the end of all WAL. Acknowledged WAL after that point
- * in the old file would be lost (F1). So the new file is completed from the old one, as PostgreSQL itself does when it begins a
- * timeline.
+ * Completes the segment in which a timeline started. That segment exists under two names: the parent
+ * timeline's file has the WAL up to the branch point, and the new timeline's file starts with a copy of that
+ * WAL. Without this step, acknowledged WAL could be lost (F1):
+ *
+ * 1. A standby follows a new primary. It receives the new timeline's file from its start, although it has
+ *    replayed the parent's file long ago.
+ * 2. The primary is lost before the new file is as complete as the parent's.
+ * 3. At a start, and at the end of a recovery, PostgreSQL reads only the newest timeline's file, and treats
+ *    its end as the end of all WAL. The later WAL in the parent's file is lost.
+ *
+ * So the new file is completed from the parent's, as PostgreSQL itself does when it starts a timeline.
  *
  * @see https://www.postgresql.org/docs/current/continuous-archiving.html#BACKUP-TIMELINES
  */
@@ -18,11 +23,13 @@ import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
 
 /**
- * Completes such segments durably. Nobody may receive WAL meanwhile; a server may run.
+ * Durably completes each segment in which a timeline started. A server may be running, but no WAL receiver
+ * may be.
  *
- * @param isStopped the machine may have lost the last received pages in any order, so every page is checked. For a running server the
- *   end is enough, because WAL arrives in order.
- * @returns the names of completed segments: usually none.
+ * @param isStopped true if the server is stopped. The machine may then have lost the last received pages in
+ * any order, so every page is checked. For a running server it is enough to check the last page, because WAL
+ * arrives in order.
+ * @returns the names of the segments that were completed, which are usually none.
  */
 export async function completeBegunSegments(
   walDirectory: string,
@@ -31,9 +38,11 @@ export async function completeBegunSegments(
 ): Promise<readonly string[]> {
   const names = new Set(readdirSync(walDirectory));
   const completed: string[] = [];
-  // History files are never removed, and there is one per failover. Only timelines with a segment here matter.
+  // Only the timelines that have a segment in the directory matter. History files are never removed, and
+  // there is one for each failover.
   const timelines = new Set([...names].flatMap((name) => SEGMENT.exec(name)?.[1] ?? []));
-  // A parent's own segment may have to be completed first.
+  // The timelines are handled oldest first, because a parent's segment may have to be completed before its
+  // child's.
   for (const digits of [...timelines].toSorted()) {
     const history = `${digits}.history`;
     if (!names.has(history)) continue;
@@ -42,7 +51,8 @@ export async function completeBegunSegments(
     const startLsn = (beganAt - (beganAt % form.segmentBytes)) as Lsn;
     const nameOf = (timeline: TimelineId) => segmentName(timeline, startLsn, form.segmentBytes);
     const own = { timeline: Number.parseInt(digits, 16) as TimelineId, ancestors };
-    // If nothing was written on a timeline, a server that skipped it has no file of it.
+    // The parent is the last ancestor that has a file of this segment. If nothing was written on a timeline,
+    // a server that skipped that timeline has no file of it.
     const left = ancestors.findLast(
       ({ timeline, endLsn }) => endLsn > startLsn && endLsn <= beganAt && names.has(nameOf(timeline)),
     );
@@ -60,15 +70,17 @@ interface BegunSegment {
   readonly walDirectory: string;
   readonly form: WalForm;
   readonly startLsn: Lsn;
-  /** Up to here the two files should be the same. */
+  /** The point at which the new timeline branches off. The two files should be identical up to this LSN. */
   readonly forkLsn: Lsn;
   readonly own: History;
   readonly parent: History;
 }
 
 /**
- * Either file may be the shorter one: the new one can come whole from the archive, while the parent's ends early, in zeros or in what a
- * recycled file held. So only the parent's whole records are copied, and only to where the new file's whole records have ended.
+ * Completes the new timeline's file from the parent's, and returns whether anything was copied. Either file
+ * may be the shorter one: the new file can come complete from the archive, while the parent's file ends
+ * early, in zeros or in the old contents of a recycled file. So only the parent's complete records are
+ * copied, and only from where the new file's complete records end.
  */
 async function complete(segment: BegunSegment, isStopped: boolean): Promise<boolean> {
   const { walDirectory, form, startLsn, forkLsn } = segment;
@@ -88,7 +100,7 @@ async function complete(segment: BegunSegment, isStopped: boolean): Promise<bool
     const from = await endOfRecords(segment, segment.own, pageOf(differsAt));
     const to = await endOfRecords(segment, segment.parent, lastPageAt);
     if (from >= to) return false;
-    // The end is written last, so that an interrupted copy is noticed and repeated.
+    // The last page is written last, so that an interrupted copy is noticed and repeated.
     copy(parent, own, from, Math.min(lastPageAt, to));
     copy(parent, own, Math.max(from, lastPageAt), to);
     return true;
@@ -97,7 +109,10 @@ async function complete(segment: BegunSegment, isStopped: boolean): Promise<bool
   }
 }
 
-/** How far a timeline's file has whole records, judged from the page at `pageAt` on. The offset lies between that page and the fork. */
+/**
+ * Returns the offset up to which a timeline's file has complete records, reading from the page at offset
+ * `pageAt`. The result lies between that page and the branch point.
+ */
 async function endOfRecords(segment: BegunSegment, history: History, pageAt: number): Promise<number> {
   const { walDirectory, form, startLsn, forkLsn } = segment;
   await using pages = new RecoveryPages(walDirectory, history, form);
@@ -110,7 +125,10 @@ async function endOfRecords(segment: BegunSegment, history: History, pageAt: num
 
 const CHUNK_BYTES = 2 ** 20;
 
-/** The offset of the first byte in which two files differ. Null: they are the same. */
+/**
+ * Returns the offset of the first byte between `from` and `to` in which two files differ, or null if they are
+ * identical there.
+ */
 function firstDifference(a: number, b: number, from: number, to: number): number | null {
   for (let at = from; at < to; at += CHUNK_BYTES) {
     const end = Math.min(at + CHUNK_BYTES, to);
@@ -122,7 +140,7 @@ function firstDifference(a: number, b: number, from: number, to: number): number
   return null;
 }
 
-/** Durably. */
+/** Copies a range of bytes from one file to another, and syncs the target. */
 function copy(source: number, target: number, from: number, to: number): void {
   for (let at = from; at < to; at += CHUNK_BYTES) {
     const bytes = readPart(source, at, Math.min(at + CHUNK_BYTES, to));

@@ -1,7 +1,9 @@
 /**
- * Looks for damage in a copy of a backup that is thrown away afterwards. Each check returns what it has found in order, or throws: a `FaultFound` for damage.
- * The errors name files and relations. What a server says may quote rows, so that goes only to a log on this host.
- * The superuser reads only catalogs: tables are read by the role of `copy-reader.ts`.
+ * Checks a restore test's copy of a backup for damage. The copy is discarded afterwards. Each check returns
+ * what it has verified or skipped, or else it throws. Only evidence of damage is thrown as a `FaultFound`.
+ *
+ * The errors name only files and relations. A server's messages may quote rows, so they go only to a log file
+ * on this host. The superuser reads only catalogs, and tables are read by the role of `copy-reader.ts`.
  */
 
 import { appendFileSync, existsSync } from "node:fs";
@@ -18,13 +20,13 @@ import { FaultFound, isChangedFile, isDamage } from "./fault-found.ts";
 import { type SealedServer, startSealed } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
 
-/** A copy, and whom its checks tell how far they are. */
+/** A copy that is being checked, with the callback to which the checks report their progress. */
 export interface CheckedCopy extends SealedServer {
   readonly major: number;
   readonly onProgress: (text: string) => void;
 }
 
-/** A clause about one check. */
+/** The result of one check that has not failed, as a clause for the restore test's message. */
 export type Finding = { readonly passed: string } | { readonly skipped: string };
 
 type Settings = Readonly<Record<string, string>>;
@@ -37,20 +39,24 @@ const INSUFFICIENT_PRIVILEGE = "42501";
 const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
-/** No commit waits for the disk. */
+/** The settings of the server that runs on the copy. `fsync` is off, so that no commit waits for the disk. */
 export const SERVER = {
   port: String(PORT),
   unix_socket_permissions: "0700",
   fsync: "off",
   log_min_error_statement: "panic",
-  // `pg_amcheck` does not print the SQLSTATE of an error.
+  // The log must show the SQLSTATE of each error, because `pg_amcheck` does not print it.
   log_line_prefix: "%m %e ",
-  // As in the cluster, unlike in the recovery: the expressions of indexes and the queries may depend on them.
+  // These two settings keep the cluster's values, unlike during the recovery, because index expressions and
+  // the user's queries may depend on them.
   timezone: null,
   datestyle: null,
 };
 
-/** What any role may ask for at its login. These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. */
+/**
+ * Returns the session settings that any role may request at login. They override what `ALTER DATABASE` and
+ * `ALTER ROLE` have set.
+ */
 function plainSettings(major: number): Settings {
   return {
     role: "none",
@@ -64,7 +70,10 @@ function plainSettings(major: number): Settings {
   };
 }
 
-/** What only a superuser may set. A replica fires only those event triggers that are enabled for it. */
+/**
+ * Returns the session settings that only a superuser may set. With `session_replication_role = replica`, only
+ * the event triggers that are enabled for replicas fire.
+ */
 function privilegedSettings(major: number): Settings {
   return {
     session_replication_role: "replica",
@@ -77,7 +86,7 @@ function privilegedSettings(major: number): Settings {
   };
 }
 
-/** With all that the server and `pg_amcheck` said. */
+/** Returns the path of the log file that has all output of the server and of `pg_amcheck`. */
 export function checksLogOf(workDirectory: string): string {
   return join(workDirectory, "checks.log");
 }
@@ -96,13 +105,13 @@ function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more
 const lacks = ({ binDirectory }: Pick<CheckedCopy, "binDirectory">, program: string) =>
   !existsSync(join(binDirectory, program));
 
-/** The first few, each once. */
+/** Joins the first few distinct items of a list for a message. */
 function someOf(all: readonly string[]): string {
   const distinct = [...new Set(all)];
   return `${distinct.slice(0, TOLD_MAX).join("; ")}${distinct.length > TOLD_MAX ? "; and more" : ""}`;
 }
 
-/** Before the recovery, against the manifest of `pg_basebackup`. */
+/** Verifies the copy's files against the manifest of `pg_basebackup`. Call it before the recovery. */
 export async function checkFiles(
   copy: Pick<CheckedCopy, "binDirectory" | "dataDirectory" | "signal">,
 ): Promise<Finding> {
@@ -127,7 +136,7 @@ export async function checkFiles(
   );
 }
 
-/** Of a copy that is shut down. */
+/** Verifies the page checksums with `pg_checksums`. The copy's server must be shut down. */
 export async function checkPages(copy: CheckedCopy): Promise<Finding> {
   if (lacks(copy, "pg_checksums")) return { skipped: "page checksums (pg_checksums is not installed)" };
   const bad: string[] = [];
@@ -142,14 +151,17 @@ export async function checkPages(copy: CheckedCopy): Promise<Finding> {
   if (done.ok) return { passed: "page checksums" };
   if (done.error.stderr.includes("data checksums are not enabled"))
     return { skipped: "page checksums (the cluster has none)" };
-  // A file that ends within a page.
+  // This error is damage too: it means that a file ends in the middle of a page.
   const [, torn] = /could not read (block \d+ in file ".*"): read \d+ of/.exec(done.error.stderr) ?? [];
   if (torn !== undefined) bad.push(torn);
   if (bad.length === 0) throw new Error(done.error.message);
   throw new FaultFound("contents", `a page does not match its checksum: ${someOf(bad)}. ${FROM_THE_CLUSTER}`);
 }
 
-/** Starts the recovered copy, sealed off as in its recovery. Only this system user reaches its socket. */
+/**
+ * Starts a server on the recovered copy, and checks its tables, its indexes and the user's queries. The
+ * server is isolated as it was during the recovery, and only this system user can reach its socket.
+ */
 export async function checkContents(
   copy: CheckedCopy,
   checks: readonly RehearsalCheck[],
@@ -182,11 +194,12 @@ export async function checkContents(
   return [...findings, await checkQueries(copy, databases, checks, reader)];
 }
 
+/** Returns a `FaultFound` if there is evidence of damage, and otherwise a plain error. */
 function failure(isFault: boolean, message: string): Error {
   return isFault ? new FaultFound("contents", message) : new Error(message);
 }
 
-/** The first lines of the errors that the server has raised for damaged data. */
+/** Returns the first line of each error about damaged data in the server's log. */
 async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet<string>> {
   const log = (await readTail(checksLogOf(workDirectory), LOG_BYTES_MAX))?.toString() ?? "";
   const errors = [...log.matchAll(/^\S+ \S+ UTC (\w{5}) ((?:ERROR|FATAL|PANIC): .*)$/gm)];
@@ -194,7 +207,8 @@ async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet
 }
 
 function sessionOf({ workDirectory: directory, major }: CheckedCopy, user: string): SuperuserSession {
-  // On a database's own path its owner may have functions and operators that take the place of PostgreSQL's.
+  // The superuser's `search_path` is fixed, because a database's owner may have put functions and operators
+  // on the database's own path that override PostgreSQL's.
   const own = user === SUPERUSER ? { ...privilegedSettings(major), search_path: "pg_catalog" } : {};
   const settings = { ...plainSettings(major), ...own };
   return { kind: "superuser", socket: { directory, port: PORT }, user, settings };
@@ -202,12 +216,15 @@ function sessionOf({ workDirectory: directory, major }: CheckedCopy, user: strin
 
 const IN_UTF8 = { PGCLIENTENCODING: "UTF8" };
 
-/** Text as SQL that psql finds nothing to interpret in. */
+/**
+ * Returns an SQL expression for a text. The text is encoded in hexadecimal, so that `psql` finds nothing in
+ * it to interpret.
+ */
 function literal(text: string): string {
   return `pg_catalog.convert_from(pg_catalog.decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
 }
 
-/** Of an error psql tells only the code. */
+/** Runs a `psql` script on the copy. For an error, `psql` prints only the SQLSTATE. */
 async function ask(
   copy: CheckedCopy,
   database: string,
@@ -228,7 +245,7 @@ const codeOf = ({ stderr }: ProgramFailure) =>
   /(?:ERROR|FATAL): {2}([0-9A-Z]{5})$/m.exec(stderr)?.[1] ?? null;
 
 function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
-  // psql did not run.
+  // Without any error output, `psql` did not run at all.
   if (failure.stderr === "") return `failed (${failure.message})`;
   const code = codeOf(failure);
   return `failed${code === null ? "" : ` with SQLSTATE ${code}`} (${checksLogOf(copy.workDirectory)} has the error)`;
@@ -243,17 +260,24 @@ async function requireSql(copy: CheckedCopy, database: string, script: string): 
   );
 }
 
-/** -2 marks a database that is half dropped. */
+/**
+ * Lists the databases that accept connections. A `datconnlimit` of -2 means that a database is half dropped.
+ */
 const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 const HALF_DROPPED = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit = -2";
 
-/** They hold their locks for ever. */
+/**
+ * Rolls back the prepared transactions of the current database, which would otherwise hold their locks for
+ * ever.
+ */
 export const END_PREPARED = `
   SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec`;
 
 /**
- * `pg_amcheck` calls the extension's functions with arguments that need a cast, so it would prefer a function of the same name that
- * somebody else has made in their schema. And it fails with a version from before PostgreSQL 14.
+ * Moves an installed `amcheck` extension into `pg_catalog`, and updates it. `pg_amcheck` calls the
+ * extension's functions with arguments that need a cast, so it would prefer a function of the same name that
+ * somebody else has created in the extension's schema. It also fails with a version of the extension from
+ * before PostgreSQL 14.
  */
 const PREPARE_AMCHECK = `
   SELECT 'ALTER EXTENSION amcheck SET SCHEMA pg_catalog', 'ALTER EXTENSION amcheck UPDATE'
@@ -265,13 +289,17 @@ async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
   return lines.map((line) => String(parseJson(line)));
 }
 
+/** Creates the role that reads the tables, and grants it access in each database. */
 async function admitReader(copy: CheckedCopy, databases: readonly string[], reader: string): Promise<void> {
   await requireSql(copy, databases[0] ?? "", readerCreation(reader));
   const admission = readerAdmission(reader, privilegedSettings(copy.major));
   for (const database of databases) await requireSql(copy, database, admission);
 }
 
-/** `amcheck` evaluates an index's expressions as the owner of its table. */
+/**
+ * Checks all tables and indexes with `pg_amcheck`. The superuser can run it, because `amcheck` evaluates an
+ * index's expressions as the owner of its table.
+ */
 async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<Finding> {
   const what = "tables and indexes";
   if (lacks(copy, "pg_amcheck")) return { skipped: `${what} (pg_amcheck is not installed)` };
@@ -297,7 +325,8 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
   const damage = await damageLogged(copy);
   appendFileSync(checksLogOf(copy.workDirectory), `${[...report, done.error.message].join("\n")}\n`);
   const where = `${checksLogOf(copy.workDirectory)} has its report`;
-  // A finding in a table has its block. All else is an error of the server, which follows on the next line.
+  // A line about damage in a table names the block. Any other line reports an error of the server, whose text
+  // follows on the next line.
   const bad = report.flatMap((line, at) => {
     const [, name, block] = /^(?:heap table|btree index) "(.*)"(, block \d+[\w, ]*)?:$/.exec(line) ?? [];
     return name !== undefined && (block !== undefined || damage.has(report[at + 1]?.trim() ?? ""))
@@ -313,7 +342,11 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
   );
 }
 
-/** For each table with a B-tree of all its rows: a line with its OID and its rows, and a line with the rows that an index finds. */
+/**
+ * Counts the rows of each table that has a B-tree index on all its rows. For each table it prints one line
+ * with the OID and the rows that a sequential scan finds, and one line with the rows that an index scan
+ * finds.
+ */
 const COUNT_TWICE = `
   SET search_path = pg_catalog;
   SET client_encoding = SQL_ASCII;
@@ -329,8 +362,10 @@ const COUNT_TWICE = `
     WHERE b.amname = 'btree' AND indisvalid AND indpred IS NULL) \\gexec`;
 
 /**
- * `pg_amcheck` looks from a table to its indexes only, so it passes a table that has lost its last pages. An index still has their rows:
- * a scan counts them if the visibility map vouches for the page, and otherwise fails to read it.
+ * Compares each table's row count with that of its index. `pg_amcheck` only checks that a table's rows are in
+ * its indexes, so it passes a table that has lost its last pages. The index still has the rows of those
+ * pages. An index-only scan counts them if the visibility map shows the page as all-visible, and otherwise
+ * fails to read the page.
  */
 async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
@@ -354,7 +389,11 @@ async function compareCounts(copy: CheckedCopy, database: string, reader: string
     throw failure(isDamaged, `counting the rows in database "${database}" ${failureOf(copy, done.error)}`);
 }
 
-/** @param names as `database.schema.relation`. Only those of the catalog are returned: a line of a row may look like one. */
+/**
+ * Describes relations with their files.
+ * @param names each in the form `database.schema.relation`. Only names that the catalog has are returned,
+ * because a line of a quoted row may look like such a name.
+ */
 async function filesOf(
   copy: CheckedCopy,
   databases: readonly string[],
@@ -373,7 +412,10 @@ async function filesOf(
   return found;
 }
 
-/** The server judges the result, so no row leaves it. A cursor takes only one statement, which returns rows. */
+/**
+ * Wraps a user's query in a script that evaluates the result inside the server, so that no row leaves the
+ * server. The script's cursor accepts only a single statement that returns rows.
+ */
 function judging(sql: string): string {
   return `
     SET default_transaction_read_only = on;
@@ -395,11 +437,17 @@ function judging(sql: string): string {
     SHOW guacamole.verdict;`;
 }
 
-/** All that `judging` says. Any other text comes from functions on the database's own path, and may be rows. */
+/**
+ * Matches every text that `judging` can produce. Any other text comes from functions on the database's own
+ * `search_path`, and may contain rows.
+ */
 const VERDICT =
   /^(?:true|returned (?:false|null|no row|no boolean|more than one row)|did not return exactly one column)$/;
 
-/** No query marks a backup. The copy is recovered to the present, so a row that was deleted by mistake is missing in it, and is in the backup. */
+/**
+ * Runs the user's queries. A failing query is never recorded as a fault of the backup. The copy is recovered
+ * to the present, so a row that was deleted by mistake is missing in the copy although the backup has it.
+ */
 async function checkQueries(
   copy: CheckedCopy,
   databases: readonly string[],

@@ -1,4 +1,8 @@
-/** The shell commands with which an admin reaches an open copy, and brings its tables back into the cluster. */
+/**
+ * Builds the shell commands with which an admin connects to a temporary copy, and loads its tables back into
+ * the cluster. guacamole only prints these commands, because only a person knows whether the old rows still
+ * fit.
+ */
 import type { CopyRequest } from "../../cluster/backup/look-back.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { literal } from "../quote-sql.ts";
@@ -6,10 +10,16 @@ import { type AskedServer, databasesOf, rowsOf, runIn } from "./ask-catalog.ts";
 import { END_PREPARED } from "./check-copy.ts";
 import { shellCommand } from "./pgbackrest.ts";
 
-/** `name` and `sequences` are qualified, and quoted as in SQL. Each of `advances` moves a sequence forward to its value in the copy. */
+/**
+ * A table in the temporary copy. `name` and `sequences` are schema-qualified and quoted as in SQL. Each of
+ * `advances` is an SQL statement that moves a sequence forward to its value in the copy.
+ */
 type Table = Record<"oid" | "name" | "owner" | "shape", string> & Record<"sequences" | "advances", string[]>;
 
-/** What has become of a table in the cluster, and the sentence above its command. A command that may do harm is printed as a comment. */
+/**
+ * For each state that a table can have in the live cluster, the sentence that is printed above the load
+ * command. A command that may do harm is printed as a shell comment.
+ */
 const HEADINGS = {
   dropped: "To bring the dropped table back:",
   keyed: "To insert the old rows whose unique key is missing (a row whose key was changed comes twice):",
@@ -20,15 +30,26 @@ const HEADINGS = {
   altered: "The table was replaced or altered. If the rows fit its columns, key and triggers, run without #:",
 };
 
-/** Tells the table in `pg_class` from another one of its name, and from itself with other columns. */
+/**
+ * An SQL expression of a table's OID and columns. Its value differs for another table of the same name, and
+ * after the columns have changed.
+ */
 const SHAPE = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmod)::text FROM pg_attribute
   WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text`;
 
-/** A row whose key the table has already is skipped, so later rows stay as they are. Columns are named, because they may have changed. */
+/**
+ * The `pg_dump` options for inserting only the missing rows. A row whose key the live table already has is
+ * skipped, so newer rows stay unchanged. The statements name their columns, because the columns may have
+ * changed.
+ */
 const MISSING_ROWS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
 const QUIET = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
 
-/** A mistyped name must not cost the recovery, so a failure here is only one of the lines. @param live the member's own server. */
+/**
+ * Returns the lines that show how to connect to the copy and how to load its data back. A mistyped database
+ * or table name must not waste the recovery, so a failure to build the load commands becomes a warning line.
+ * @param live the member's PostgreSQL server.
+ */
 export async function instructionsFor(
   copy: AskedServer,
   live: AskedServer,
@@ -40,7 +61,7 @@ export async function instructionsFor(
     `Warning: ${error.message}.`,
   ]);
   const lines = ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loads];
-  // A line break in a name would end a comment, and the shell would run the rest of the name.
+  // A line break in a name would end a shell comment, and the shell would run the rest of the name.
   return lines.map((line) =>
     /\p{Cc}/u.test(line) ? "  # No command: a name has a control character." : line,
   );
@@ -52,7 +73,8 @@ async function loadsOf(
   { table, addresses }: CopyRequest,
   database?: string,
 ) {
-  // Prepared transactions hold their locks for ever, and would block a dump.
+  // Prepared transactions in the copy would hold their locks for ever and block a dump, so they are ended
+  // first.
   for (const each of await rowsOf<{ database: string }>(
     copy,
     "SELECT DISTINCT database FROM pg_prepared_xacts",
@@ -60,7 +82,7 @@ async function loadsOf(
     await runIn(copy, each.database, END_PREPARED);
   if (database === undefined) throw new Error("the copy has no such database");
   const dump = (...options: readonly string[]) => commandOn(copy, "pg_dump", database, ...options);
-  // The superuser gets in only on the primary's own host.
+  // The superuser can log in to the primary only from the primary's host.
   const isPrimary = (await rowsOf(live, "SELECT WHERE NOT pg_is_in_recovery()")).length > 0;
   const host = addresses[0]?.replace(/^\[|\]?:\d+$/g, "") ?? "";
   const onPrimary = (command: string) => (isPrimary ? command : shellCommand(["ssh", host, command]));
@@ -78,12 +100,14 @@ async function loadsOf(
   const isOwners = otherOwners.length === 0 && (await rowsOf(live, login)).length > 0;
   const fates = await rowsOf<{ fate: keyof typeof HEADINGS }>(live, fatesQuery(tables), database);
   return [...Map.groupBy(tables, (_, at) => fates[at]?.fate ?? "dropped")].flatMap(([fate, some]) => {
-    // A dump of rows would also set the table's sequences back, and later inserts would fail.
+    // A data-only dump would also reset the table's sequences to their old values, and later inserts would
+    // fail.
     const kept = some.flatMap(({ sequences }) => sequences.map((name) => `--exclude-table-data=${name}`));
     const names = some.flatMap(({ name }) => ["-t", name]);
     const rows = dump(...names, ...(fate === "dropped" ? [] : ["-a", ...MISSING_ROWS, ...new Set(kept)]));
     const advances = new Set(fate === "dropped" ? [] : some.flatMap((each) => each.advances));
-    // With --single-transaction, psql would also commit a dump that breaks off.
+    // The COMMIT is sent only if the dump succeeds. With `--single-transaction`, psql would also commit an
+    // interrupted dump.
     const options = [...QUIET, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
     const load = isOwners
       ? shellCommand([`${live.binDirectory}/psql`, ...options, uri])
@@ -94,8 +118,9 @@ async function loadsOf(
 }
 
 /**
- * One row for each table, in their order. A key that may be null, or covers only some rows, does not keep a row from coming twice. In a
- * trigger's type, 4 stands for INSERT, and in a rule's, 3.
+ * Returns a query for the state of each table in the live cluster, one row per table and in the same order. A
+ * unique key that is nullable or partial does not prevent duplicate rows, so it is ignored. INSERT is the bit
+ * 4 in `tgtype`, and the value 3 in `ev_type`.
  */
 function fatesQuery(tables: readonly Table[]): string {
   return `
@@ -110,8 +135,10 @@ function fatesQuery(tables: readonly Table[]): string {
 }
 
 /**
- * The tables with this name or these numbers, and their partitions. A search's numbers include indexes, which are left out here. Only `nextval`
- * tells where a sequence stands that was set and not used since.
+ * Returns a query for the tables with the given name, or with the given comma-separated OIDs or relfilenodes,
+ * and for their partitions. The numbers from a WAL search include indexes, which the query leaves out. The
+ * statements in `advances` call `nextval`, because nothing else shows the value of a sequence that was set
+ * and not used since.
  */
 function tablesQuery(named: string): string {
   return `
@@ -128,14 +155,17 @@ function tablesQuery(named: string): string {
       AND oid IN (SELECT oid FROM named UNION SELECT relid FROM named, pg_partition_tree(named.oid)) ORDER BY name`;
 }
 
-/** One of PostgreSQL's programs as the superuser, for the shell of somebody who may use `sudo`. */
+/**
+ * Returns a shell command that runs one of PostgreSQL's client programs as the superuser. The person who runs
+ * the command must be allowed to use `sudo`.
+ */
 function commandOn(
   { socket, binDirectory }: AskedServer,
   program: string,
   database: string,
   ...more: readonly string[]
 ) {
-  // libpq takes a name with an equals sign for a connection string.
+  // libpq would interpret a database name that contains an equals sign as a connection string.
   const name = /^\w+$/.test(database) ? database : `dbname=${quoteConninfoValue(database)}`;
   const place = ["-h", `${socket?.directory}`, "-p", `${socket?.port}`, "-U", "postgres", "-d", name];
   const sudo = ["sudo", "-u", process.env["USER"] ?? "postgres"];

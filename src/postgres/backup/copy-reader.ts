@@ -1,23 +1,31 @@
 /**
- * The role that reads tables in a rehearsal's copy, and exists only there. A query of a table runs its owner's code with the caller's
- * rights: views, and whatever the planner folds of indexes, statistics and partition keys. Such code can take a `SET ROLE` back, so this
- * role logs in. The scripts are for `psql`, as the superuser.
+ * SQL for the unprivileged role that reads tables during a restore test, and that exists only in the
+ * temporary copy. The scripts are run by `psql` as the superuser.
+ *
+ * A query of a table can run code of the table's owner with the caller's privileges: views, and expressions
+ * of indexes, statistics and partition keys that the planner folds into constants. That code could undo a
+ * `SET ROLE`, so the reader role logs in by itself.
  */
 import { randomBytes } from "node:crypto";
 import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
 import { literal } from "../quote-sql.ts";
 
-/** Objects below it come from `initdb`. */
+/** Objects with a lower OID were created by `initdb`. */
 const FIRST_NORMAL_OID = 16_384;
 
-/** No role of the cluster has it, with grants and members of its own. */
+/**
+ * Returns a random role name, so that it cannot match a role of the cluster that already has grants and
+ * members.
+ */
 export function newReaderName(): string {
   return `guacamole_rehearsal_${randomBytes(8).toString("hex")}`;
 }
 
 /**
- * Once for the copy. Queries may rely on what is set for the superuser, such as its `search_path`. The role reads the catalogs, too, so
- * they lose what opens the live cluster or a publisher.
+ * Returns the script that creates the reader role, to be run once per copy. The role inherits the superuser's
+ * settings, such as `search_path`, because queries may rely on them. The role can also read the catalogs, so
+ * the script erases the passwords and connection strings that would give access to the live cluster or to a
+ * publisher.
  */
 export function readerCreation(reader: string): string {
   return `
@@ -29,23 +37,29 @@ export function readerCreation(reader: string): string {
     UPDATE pg_subscription SET subconninfo = '' WHERE subconninfo <> '';`;
 }
 
-/** Of a row of `pg_proc` and its `pg_language`: whether its caller gains nothing on the host. Only a superuser calls C code immutable. */
+/**
+ * An SQL condition on a row of `pg_proc` and its `pg_language`: calling the function gives the caller no
+ * privileges on the host. An immutable function in an untrusted language passes, because only a superuser can
+ * declare C code immutable.
+ */
 const LENDS_NO_POWER = `
   (lanpltrusted OR provolatile = 'i') AND NOT (prosecdef AND EXISTS (
     SELECT FROM pg_roles WHERE pg_has_role(proowner, pg_roles.oid, 'MEMBER')
       AND (rolsuper OR rolcreaterole OR rolreplication OR rolname IN (${[...POWERFUL_ROLES].map(literal).join(", ")}))))`;
 
 /**
- * For each database: what people take from PUBLIC, and a reader needs.
+ * Returns the script, to be run in each database, that grants the reader role the privileges which it needs
+ * and which people often revoke from PUBLIC.
  *
- * @param settings those that only a superuser may set, so that the role cannot ask for them at its login.
+ * @param settings parameters that only a superuser may set, so that the role cannot request them when it logs
+ * in.
  */
 export function readerAdmission(reader: string, settings: Readonly<Record<string, string>>): string {
   // `pg_read_all_data` does not cover large objects.
   const lines = Object.entries({ ...settings, lo_compat_privileges: "on" }).map(
     ([name, value]) => `ALTER ROLE ${reader} IN DATABASE :"DBNAME" SET ${name} = ${literal(value)};`,
   );
-  // With this encoding names go back to the server as the bytes that they are.
+  // With SQL_ASCII, names are sent back to the server byte for byte.
   return `
     SET client_encoding = SQL_ASCII;
     ${lines.join("\n")}

@@ -1,3 +1,4 @@
+/** Makes sure that the recovery of a copied backup cannot write outside the copy through symbolic links. */
 import { readdirSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { copyFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -5,13 +6,15 @@ import { WAL_FILE } from "../../cluster/backup/archive.ts";
 import { makeDataDirectory } from "../data-files.ts";
 import { isWithin, tablespacesOf } from "../tablespaces.ts";
 
-/** PostgreSQL writes in these during a recovery. */
+/** The directories of a data directory into which PostgreSQL writes during recovery. */
 const WRITTEN = /^(?:base|global|pg_[a-z_]+)$/;
 
 /**
- * Makes a copy of a backup independent of its links, which lead to the backup's own WAL, or to that of the member's data.
+ * Replaces a `pg_wal` link in a copy of a backup with a real directory. The link points either to the
+ * backup's WAL, which is then copied, or to the WAL of the member's data, which is not.
  *
- * @throws {Error} if another directory that PostgreSQL writes in is a link, or if a tablespace has no place of its own.
+ * @throws {Error} if another directory that PostgreSQL writes into is a link, or if a tablespace is shared
+ * with the member's data or lies inside the copy.
  */
 export async function cutLinks(copy: string, memberData: string): Promise<void> {
   const links = readdirSync(copy, { withFileTypes: true }).filter(
@@ -26,7 +29,7 @@ export async function cutLinks(copy: string, memberData: string): Promise<void> 
   const placeOf = (path: string) =>
     statSync(path, { throwIfNoEntry: false }) === undefined ? null : realpathSync(path);
   const target = placeOf(wal);
-  // The link stays until the copy is whole, so this can be repeated.
+  // The link stays until all WAL files are copied, so an interrupted run can be repeated.
   const made = `${wal}.copy`;
   await rm(made, { recursive: true, force: true });
   makeDataDirectory(made, dirname(wal));
@@ -37,7 +40,10 @@ export async function cutLinks(copy: string, memberData: string): Promise<void> 
   renameSync(made, wal);
 }
 
-/** A backup that somebody has put here by hand has the links that it came with. */
+/**
+ * Throws if a tablespace of the copy is shared with the member's data or lies inside the copy. A backup that
+ * somebody restored by hand still has its original tablespace links.
+ */
 function requireOwnTablespaces(copy: string, memberData: string): void {
   const members = tablespacesOf(memberData);
   for (const place of tablespacesOf(copy)) {

@@ -1,6 +1,9 @@
 /**
- * A WAL archive in a directory, which several hosts may write at once. A file appears under its name whole and synced, or not at all.
- * The directory itself is never made, and an empty one is no archive: its disk may not be mounted.
+ * A WAL archive in a directory, to which several hosts may write at the same time.
+ *
+ * A file appears under its final name complete and synced, or not at all, and different contents are never
+ * overwritten. This code never creates the archive directory, and does not accept an empty directory as an
+ * archive, because it may be a mount point whose disk is not mounted.
  */
 import {
   closeSync,
@@ -25,29 +28,43 @@ import { basename, join } from "node:path";
 import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
 
-/** Files are written here first. It is a directory of its own, so that leftovers are found without a list of the whole archive. */
+/**
+ * The subdirectory into which files are written before they get their final name. Leftover files can be found
+ * there without listing the whole archive.
+ */
 export const INCOMING = ".incoming";
-/** The ending of a copy that another program has left incomplete. */
+/** The suffix under which an incomplete file that another program left in the archive is set aside. */
 const INCOMPLETE = ".incomplete";
-/** A copy that has not grown for this long is removed. If its writer lives, that one fails, and PostgreSQL tries again. */
+/**
+ * A file in `INCOMING` that has not been modified for this long is removed. If its writer is still running,
+ * that writer fails and PostgreSQL tries again.
+ */
 const ABANDONED_MS = 60_000;
 const SEGMENT = /^[0-9A-F]{24}$/;
-/** In XLogLongPageHeaderData, with which a segment begins. */
+/** Byte offsets in XLogLongPageHeaderData, the header at the start of each WAL segment. */
 const SYSTEM_AT = 24;
 const SEGMENT_BYTES_AT = 32;
 const HEAD_BYTES = 40;
 const CHUNK_BYTES = 256 * 1024;
-/** As `link` fails on file systems without hard links, such as FAT, SMB and object stores. */
+/**
+ * The error codes with which `link` fails on file systems without hard links, such as FAT, SMB and object
+ * stores.
+ */
 const NO_LINKS = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
 
-/** What the archive has under a file's name. `torn`: a beginning of that file, as an interrupted `cp` or a power cut leaves it. */
+/**
+ * How the archive's file compares with a local file of the same name. `torn` means that the archive has only
+ * the first part of the file, as after an interrupted `cp` or a power cut.
+ */
 type Found = "absent" | "same" | "torn" | "other";
 
 /**
- * On return the archive has the file, also after a power cut.
+ * Copies a file into the archive. When the function returns, the archived file survives a power cut.
  *
- * @returns where a torn copy was moved to. Null: there was none, or it was empty.
- * @throws {Error} if it has other contents under that name, is another cluster's, or cannot be written.
+ * @returns in `aside`, the path to which a torn file of that name was moved; null if there was no torn file
+ * or it was empty.
+ * @throws {Error} if the archive has different contents under that name, belongs to another cluster, or
+ * cannot be written.
  */
 export function archiveFile(file: string, directory: string): { readonly aside: string | null } {
   requireArchive(directory);
@@ -55,13 +72,17 @@ export function archiveFile(file: string, directory: string): { readonly aside: 
   const target = join(directory, basename(file));
   let aside: string | null = null;
   if (!isArchived(compare(file, target), target)) aside = bringIn(file, directory, target);
-  // Whoever wrote it may have synced nothing.
+  // If the file was already in the archive, its writer may not have synced it.
   withFile(target, fsyncSync);
   syncNames(directory);
   return { aside };
 }
 
-/** @returns false if the archive is there, and lacks the file. @throws {Error} if that is not known, or the copy fails. */
+/**
+ * Copies a file from the archive to `target`.
+ * @returns false if the archive is available and lacks the file.
+ * @throws {Error} if it is unknown whether the archive has the file, or if copying fails.
+ */
 export function fetchFile(directory: string, name: string, target: string): boolean {
   const source = unlessMissingSync(() => openSync(join(directory, name), "r"));
   if (source === null) {
@@ -88,12 +109,18 @@ export function fetchFile(directory: string, name: string, target: string): bool
 
 const TRIAL_MARK = ".dry-run-";
 
-/** @param trial the number of a dry run, whose mark counts for nobody else. */
+/**
+ * Returns the path of the marker subdirectory that identifies a directory as an archive.
+ * @param dryRunId the number of a dry run. The marker of a dry run applies only to that dry run.
+ */
 function markIn(directory: string, trial: number | undefined): string {
   return join(directory, trial === undefined ? INCOMING : `${TRIAL_MARK}${trial}`);
 }
 
-/** Whether the directory has nothing that tells it from a mount point without its disk. */
+/**
+ * Checks whether the directory contains nothing that distinguishes it from a mount point whose disk is not
+ * mounted.
+ */
 export function isUnmarked(directory: string, trial?: number): boolean {
   return (
     !existsSync(markIn(directory, trial)) &&
@@ -101,7 +128,7 @@ export function isUnmarked(directory: string, trial?: number): boolean {
   );
 }
 
-/** Makes an archive of an empty directory. */
+/** Turns an empty directory into an archive, by creating the marker subdirectory. */
 export function markArchive(directory: string, trial?: number): void {
   failsWith(["EEXIST"], () => mkdirSync(markIn(directory, trial)));
   syncNames(directory);
@@ -114,7 +141,10 @@ export function unmarkArchive(directory: string, trial?: number): void {
   syncNames(directory);
 }
 
-/** @throws {Error} if the archive's disk may not be mounted. */
+/**
+ * Checks that the directory is an available archive.
+ * @throws {Error} if it is missing, is no directory, or is empty in a way that suggests an unmounted disk.
+ */
 export function requireArchive(directory: string): void {
   const found = statSync(directory, { throwIfNoEntry: false });
   if (found === undefined) throw new Error(`${directory} does not exist. Is its disk mounted?`);
@@ -126,10 +156,12 @@ export function requireArchive(directory: string): void {
 }
 
 /**
- * Two clusters have the same names for their WAL, so each would keep the other from archiving.
+ * Looks for WAL of another cluster in the directory. All clusters use the same WAL file names, so two
+ * clusters that share a directory would block each other's archiving.
  *
- * @param system the cluster's system identifier. Null: it has no WAL yet.
- * @returns a segment of another cluster, if the directory has none of this one.
+ * @param system this cluster's system identifier, or null if the cluster has no WAL yet.
+ * @returns the name of another cluster's segment; null if there is none, or if the directory also has a
+ * segment of this cluster.
  */
 export function foreignSegmentIn(directory: string, system: string | null): string | null {
   let foreign: string | null = null;
@@ -142,7 +174,10 @@ export function foreignSegmentIn(directory: string, system: string | null): stri
   return foreign;
 }
 
-/** The same among these names of the directory, for a caller that storage must not block. */
+/**
+ * Like `foreignSegmentIn`, but checks only the given file names, and reads asynchronously so that hanging
+ * storage cannot block the caller.
+ */
 export async function foreignSegmentAmong(
   directory: string,
   names: readonly string[],
@@ -163,7 +198,8 @@ function requireNotForeign(file: string, directory: string): void {
   const name = basename(file);
   const system = SEGMENT.test(name) ? systemOf(file) : null;
   if (system === null) return;
-  // The segment before usually spares the list of the whole archive.
+  // The previous segment is usually in the archive and belongs to this cluster, which saves listing the whole
+  // archive.
   const before = (BigInt(`0x${name}`) - 1n).toString(16).toUpperCase().padStart(name.length, "0");
   if (systemOf(join(directory, before)) === system) return;
   const foreign = foreignSegmentIn(directory, system);
@@ -171,7 +207,10 @@ function requireNotForeign(file: string, directory: string): void {
     throw new Error(`${directory} is the archive of another cluster: it contains that cluster's ${foreign}`);
 }
 
-/** The system identifier in a segment. Null: the file is missing, or is no whole segment. */
+/**
+ * Returns the system identifier in a segment's header, or null if the file is missing or is not a complete
+ * segment.
+ */
 function systemOf(path: string): string | null {
   return unlessMissingSync(() =>
     withFile(path, (file) => {
@@ -194,7 +233,10 @@ function isArchived(found: Found, target: string): boolean {
   return found === "same";
 }
 
-/** @returns as `aside` of `archiveFile`. */
+/**
+ * Copies the file into `INCOMING`, and then gives the copy its final name.
+ * @returns the path to which a torn file was moved, or null.
+ */
 function bringIn(file: string, directory: string, target: string): string | null {
   const incoming = join(directory, INCOMING);
   failsWith(["EEXIST"], () => mkdirSync(incoming));
@@ -203,7 +245,7 @@ function bringIn(file: string, directory: string, target: string): string | null
     withFile(file, (source) => {
       const copy = openSync(own, "wx", modeOf(source));
       try {
-        // First, since they may have taken the room.
+        // Abandoned files are removed before copying, because they may have used up the free space.
         removeAbandoned(incoming, own);
         copyAll(source, copy, { isSparse: true });
         fsyncSync(copy);
@@ -211,7 +253,7 @@ function bringIn(file: string, directory: string, target: string): string | null
         closeSync(copy);
       }
     });
-    // Unlike a rename, a link replaces nothing.
+    // Unlike a rename, a hard link never replaces an existing file.
     if (!failsWith(["EEXIST", ...NO_LINKS], () => linkSync(own, target))) return null;
     return renameAlone(own, incoming, target);
   } finally {
@@ -219,7 +261,12 @@ function bringIn(file: string, directory: string, target: string): string | null
   }
 }
 
-/** Each writer has its copy in `incoming` before it looks for others. So of two at most one goes on, and the name cannot change under it. */
+/**
+ * Gives the temporary file its final name by a rename, where a hard link failed because the name exists or
+ * links are unsupported. Each writer creates its file in `incoming` before it checks for other writers'
+ * files. So of two concurrent writers at most one continues, and the target cannot change between the
+ * comparison and the rename.
+ */
 function renameAlone(own: string, incoming: string, target: string): string | null {
   if (isArchived(compare(own, target), target)) return null;
   const rival = readdirSync(incoming).find(
@@ -235,7 +282,10 @@ function renameAlone(own: string, incoming: string, target: string): string | nu
   return aside;
 }
 
-/** Ages are by the clock of the storage, which may differ from this host's. */
+/**
+ * Removes files that other writers have abandoned. Their age is measured against the modification time of
+ * this writer's new file, because the storage's clock may differ from this host's.
+ */
 function removeAbandoned(incoming: string, own: string): void {
   const nowMs = statSync(own).mtimeMs;
   for (const path of readdirSync(incoming).map((name) => join(incoming, name))) {
@@ -254,7 +304,10 @@ function compare(file: string, target: string): Found {
   }
 }
 
-/** After a power cut a file may have its length, and zeros where its end was not written. */
+/**
+ * Compares two open files. After a power cut a file may have its full length with zeros in the part that was
+ * not written, so trailing zeros also mean `torn`.
+ */
 function compareOpen(ours: number, theirs: number, isHistory: boolean): Found {
   const [ourSize, theirSize] = [fstatSync(ours).size, fstatSync(theirs).size];
   if (theirSize > ourSize) return "other";
@@ -263,7 +316,8 @@ function compareOpen(ours: number, theirs: number, isHistory: boolean): Found {
   for (let at = 0; at < theirSize; at += CHUNK_BYTES) {
     const length = Math.min(CHUNK_BYTES, theirSize - at);
     const [our, their] = [readAt(ours, ourChunk, at, length), readAt(theirs, theirChunk, at, length)];
-    // Whole lines may be all of another server's history.
+    // A shorter history file that ends with a complete line may be another server's complete history, so it
+    // is not treated as torn.
     if (isHistory && theirSize < ourSize && their.at(-1) === "\n".charCodeAt(0)) return "other";
     if (!hasParted && our.equals(their)) continue;
     const rest = their.subarray(hasParted ? 0 : their.findIndex((byte, index) => byte !== our[index]));
@@ -282,25 +336,31 @@ function readAt(file: number, chunk: Buffer, position: number, length: number): 
   return chunk.subarray(0, length);
 }
 
-/** A segment that `archive_timeout` has closed is mostly zeros. They take no room in a sparse copy. */
+/**
+ * Copies one open file to another. A segment that `archive_timeout` has closed is mostly zeros, which take no
+ * disk space in a sparse copy.
+ */
 function copyAll(source: number, copy: number, { isSparse }: { readonly isSparse: boolean }): void {
   const { size } = fstatSync(source);
   const [chunk, zeros] = [Buffer.allocUnsafe(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
   for (let at = 0; at < size; at += CHUNK_BYTES) {
     const bytes = readAt(source, chunk, at, Math.min(CHUNK_BYTES, size - at));
-    // The last byte gives the copy its length.
+    // The last byte is always written, because that gives the copy its full length.
     const holeBytes = at + CHUNK_BYTES < size ? CHUNK_BYTES : CHUNK_BYTES - 1;
     for (let done = isSparse && bytes.equals(zeros) ? holeBytes : 0; done < bytes.length; )
       done += writeSync(copy, bytes, done, bytes.length - done, at + done);
   }
 }
 
-/** As `cp` makes it, so that a group that may read the data may read the archive. */
+/**
+ * Returns the mode that `cp` would give a copy, so that a group that may read the data directory may also
+ * read the archive.
+ */
 function modeOf(source: number): number {
   return (fstatSync(source).mode & 0o666) | 0o600;
 }
 
-/** Some file systems cannot sync a directory. PostgreSQL passes over the same errors. */
+/** Syncs a directory. Some file systems cannot do that, and PostgreSQL ignores the same error codes. */
 function syncNames(directory: string): void {
   withFile(directory, (opened) => failsWith(["EINVAL", "EBADF"], () => fsyncSync(opened)));
 }
@@ -314,7 +374,10 @@ function withFile<T>(path: string, use: (file: number) => T): T {
   }
 }
 
-/** @throws {Error} with any other code. */
+/**
+ * Runs `act`, and returns whether it failed with one of the given error codes.
+ * @throws {Error} if it fails in any other way.
+ */
 function failsWith(codes: readonly string[], act: () => void): boolean {
   try {
     act();

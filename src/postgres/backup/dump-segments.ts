@@ -1,4 +1,7 @@
-/** Gives the WAL of one history to `pg_waldump`, segment by segment: from the archive, or else from the member's `pg_wal`. */
+/**
+ * Runs `pg_waldump` over the WAL of one timeline history, segment by segment. Each segment comes from the
+ * archive, or else from the member's `pg_wal`.
+ */
 import { renameSync, rmSync, statSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,18 +20,29 @@ import { withAbsolutePath } from "./recover-backup.ts";
 export interface DumpedWal
   extends Required<Pick<ArchiveFetch, "dataDirectory" | "restoreCommand" | "signal">> {
   readonly binDirectory: string;
-  /** The files are fetched into it. It has two at a time, unless one record is longer. */
+  /**
+   * The directory into which segments are fetched. It holds two segments at a time, unless a single record
+   * spans more.
+   */
   readonly directory: string;
   readonly history: History;
   readonly form: WalForm;
-  /** The WAL ends here. */
+  /** The LSN at which the WAL ends. */
   readonly endLsn: number;
 }
 
-/** `pg_waldump` reads one timeline, and does not compare a file's name with its pages. So all files get this one. */
+/**
+ * The timeline under which all fetched segments are named. `pg_waldump` reads only one timeline, and does not
+ * compare a file's name with the timeline in its pages.
+ */
 const ONE = { timeline: 1 as TimelineId, ancestors: [] };
 
-/** @returns the path of the whole segment, until the next call. Null: neither place has it. @throws {UnknownWalFormat} */
+/**
+ * Fetches a segment from the archive, or else copies it from `pg_wal`.
+ * @returns the path of the complete segment, which is valid until the next call; null if neither source has
+ * it.
+ * @throws {UnknownWalFormat}
+ */
 export async function bringSegment(source: DumpedWal, wal: string): Promise<string | null> {
   const { dataDirectory, directory, form, signal } = source;
   const [file, restoreCommand] = [
@@ -47,13 +61,16 @@ export async function bringSegment(source: DumpedWal, wal: string): Promise<stri
   return isWhole() ? file : null;
 }
 
-/** Gives each record's line to `onLine` once. After each segment it yields that segment, and why some of it was not read. */
+/**
+ * Passes the `pg_waldump` line of each record to `onLine` exactly once. After each segment, yields the
+ * segment's start LSN, its name, and the reason why a part of it could not be read, if any.
+ */
 export async function* dumpSegments(wal: DumpedWal, firstAt: number, onLine: (line: string) => void) {
   const { binDirectory, directory, history, form, endLsn, signal } = wal;
   const size = form.segmentBytes;
   const fileAt = (lsn: number) => join(directory, segmentName(ONE.timeline, lsn as Lsn, size));
   let [from, keptAt, lastLine, isNew] = [firstAt, firstAt, "", true];
-  // Each run repeats a few records of the one before.
+  // Each run of `pg_waldump` repeats a few records of the previous run, and these are skipped.
   const onOutputLine = (line: string): void => {
     isNew ||= positionOf(line) > positionOf(lastLine);
     if (!isNew || !line.startsWith("rmgr: ")) return;
@@ -61,7 +78,7 @@ export async function* dumpSegments(wal: DumpedWal, firstAt: number, onLine: (li
     onLine(line);
   };
   for (let at = firstAt; at < endLsn; at += size) {
-    // The file of a timeline's first segment has its parent's records up to the switch.
+    // The first segment of a timeline contains the parent timeline's records up to the switch point.
     const { timeline } = history.ancestors.find((each) => each.endLsn >= at + size) ?? history;
     const name = segmentName(timeline, at as Lsn, size);
     const file = await bringSegment(wal, name);
@@ -85,16 +102,17 @@ export async function* dumpSegments(wal: DumpedWal, firstAt: number, onLine: (li
       if (!done.ok && done.error.exitCode === undefined) throw new Error(done.error.message);
       problem = done.ok ? null : done.error.stderr.trim();
     }
-    // The last record may go on in the next segment, so the next run begins before it.
+    // The last record may continue in the next segment, so the next run starts before that record.
     await using pages = new RecoveryPages(directory, ONE, form);
     const next = (await recordBefore(pages, at + size)) ?? at + size;
-    // If a record fills this whole segment, pg_waldump finds none, and the next run tries again.
+    // If one record fills the entire segment, `pg_waldump` finds no record. That is no problem, because the
+    // next run starts at the same LSN.
     yield { at, name, problem: next === from ? null : problem };
     for (from = next; keptAt + size <= from; keptAt += size) rmSync(fileAt(keptAt), { force: true });
   }
 }
 
-/** 0: the line is no record. */
+/** Returns the LSN of the record in a line of `pg_waldump`, or 0 if the line is not a record. */
 function positionOf(line: string): number {
   const lsn = parseLsn(/ lsn: (\S+),/.exec(line)?.[1] ?? "");
   return lsn.ok ? lsn.value : 0;

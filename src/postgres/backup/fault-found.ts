@@ -1,9 +1,13 @@
 /**
- * The evidence that a backup's data is bad, in the words of PostgreSQL and of pgBackRest 2.45 to 2.60. Only that marks a backup: an error
- * that is not listed here may be of the storage, the network or the host, and fails one rehearsal.
+ * Recognizes evidence that a backup's data is bad in the error messages of PostgreSQL and of pgBackRest 2.45
+ * to 2.60.
+ *
+ * Only this evidence gets a backup recorded as faulty. An error that is not listed in this file may come from
+ * the storage, the network or the host, and only fails one restore test.
  */
 import type { FaultKind } from "../../cluster/backup/job-records.ts";
 
+/** A failure of a restore test that proves the backup or its WAL to be bad. */
 export class FaultFound extends Error {
   readonly kind: FaultKind;
 
@@ -16,31 +20,39 @@ export class FaultFound extends Error {
 const anyOf = (...patterns: readonly RegExp[]) => new RegExp(patterns.map(({ source }) => source).join("|"));
 
 const UNDECODABLE = anyOf(
-  // pgBackRest has these for a lack of memory, too.
+  // pgBackRest also reports a lack of memory as an lz4 or zst error.
   /(?:lz4|zst) error: \[-?\d+\] (?!.*(?:[Aa]lloc|memory))/,
   /(?:zlib threw|bz2) error: \[-?\d+\] data error/,
   /unexpected eof in compressed data/,
-  // gzip and zstd. Their "unexpected end of file" may be of a pipe that has broken.
+  // These are the messages of gzip and zstd. Their "unexpected end of file" is not listed, because a broken
+  // pipe can cause it.
   /invalid compressed data--|Decoding error \(\d+\) : (?!.*(?:[Aa]lloc|memory))/,
 );
 
-/** Whether a program says that a file does not decompress. */
+/** Checks whether a program's output reports that a file cannot be decompressed. */
 export function isUndecodable(said: string): boolean {
   return UNDECODABLE.test(said);
 }
 
-/** pgBackRest's exit codes. It ends with that of its first error, and also prints those of the retries. */
+/**
+ * pgBackRest's exit codes. pgBackRest exits with the code of its first error, and also prints the errors of
+ * its retries.
+ */
 const [CHECKSUM, FORMAT, FILE_MISSING, CRYPTO] = [26, 29, 55, 95];
 
-/** It has tried the copy, too. A garbled answer of an object store is also a `FormatError`, but has no line. */
+/**
+ * Matches the error for a manifest that cannot be parsed, which pgBackRest reports after it has also tried
+ * the manifest's copy. A garbled response from an object store is a `FormatError` too, but has no line
+ * number.
+ */
 const UNPARSED_MANIFEST = /unable to load backup manifest file .*FormatError: [^']* at line \d/s;
 
 /**
- * What the failure of pgBackRest's `restore` shows of a file of the backup. Null: nothing. `missing` is also said of a repository that has
- * gone away as a whole.
+ * Returns what the output of a failed `pgbackrest restore` shows about a file of the backup, or null if it
+ * shows nothing. The result is also `missing` if the entire repository has become unavailable.
  */
 export function pgbackrestEvidence(output: string): "damaged" | "missing" | null {
-  // `backup.info` is the repository's. It is also the file at which a wrong passphrase fails.
+  // `backup.info` belongs to the repository, not to one backup. A wrong passphrase also fails at that file.
   if (output.includes("backup.info")) return null;
   const code = Number(/ended with exit code (\d+):/.exec(output)?.[1]);
   if (code === FILE_MISSING)
@@ -58,7 +70,10 @@ const CHANGED_FILE = anyOf(
   /could not parse backup manifest: (?!.*version)|backup_manifest": No such file/,
 );
 
-/** Whether an error of `pg_verifybackup` is of a file that has changed or is gone, and not of one that it could not read. */
+/**
+ * Checks whether an error of `pg_verifybackup` is about a changed or missing file, as opposed to a file that
+ * it could not read.
+ */
 export function isChangedFile(words: string): boolean {
   return CHANGED_FILE.test(words);
 }
@@ -66,14 +81,17 @@ export function isChangedFile(words: string): boolean {
 const UNREPLAYABLE =
   /(?:FATAL|PANIC): {2}(?:WAL contains references to invalid pages|invalid page in block|WAL was generated with .?wal_level)/;
 
-/** Whether the log of a recovery shows that whole WAL cannot be replayed on the backup. */
+/**
+ * Checks whether the log of a recovery shows that the WAL, although intact, cannot be replayed on the backup.
+ */
 export function isUnreplayable(log: string): boolean {
   return UNREPLAYABLE.test(log);
 }
 
 /**
- * Whether an error of the server is of damaged data: corruption, or a lost file of a relation or of the transactions' status. The code for
- * a missing file is also that of a library which this host lacks, and any failure without a code of its own has XX000.
+ * Checks whether a server error indicates damaged data: corruption, or a lost relation file or transaction
+ * status file. The SQLSTATE alone is not enough for a lost file, because 58P01 is also raised for a library
+ * that this host lacks, and XX000 for any failure without a more specific code.
  */
 export function isDamage(code: string, words: string): boolean {
   if (code === "XX001" || code === "XX002") return true;

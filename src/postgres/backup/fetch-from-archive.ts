@@ -1,58 +1,83 @@
+/** Runs `restore_command` and `archive_command` for a single file, in the way that PostgreSQL runs them. */
 import { type ProgramResult, runProgram, serverEnvironment } from "../../system/program.ts";
 
 export interface ArchiveFetch {
   readonly dataDirectory: string;
-  /** As in PostgreSQL's `restore_command`. */
+  /** The command, in the syntax of PostgreSQL's `restore_command`. */
   readonly restoreCommand: string;
   /** The name of a WAL file. */
   readonly wal: string;
-  /** Where the file is put, in the data directory: it stands in the command without quotes. */
+  /**
+   * The path that replaces `%p`, relative to the data directory. It is inserted into the command without
+   * quotes.
+   */
   readonly path: string;
-  /** Further variables for the command. */
+  /** Additional environment variables for the command. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** The next files are asked for right afterwards, so the tool may fetch ahead. Absent: it handles this file alone. */
+  /**
+   * Set if the following WAL files are requested right afterwards, so that the tool may prefetch them. If
+   * absent, the tool handles only this file.
+   */
   readonly isSequential?: true;
-  /** That of the job. Absent: the command has a short deadline. */
+  /** The abort signal of the job that runs the command. If absent, the command gets a short deadline. */
   readonly signal?: AbortSignal;
 }
 
-/** A job waits for a slow archive, since a segment may have a gigabyte. One that hangs is asked again later. */
+/**
+ * How long a job's command may make no progress. A job waits for a slow archive, because a segment can be as
+ * large as a gigabyte. An archive that hangs is asked again later.
+ */
 const STILL_MS = 60_000;
-/** A command that tries again and again never stands still. One file does not grow with the database: this is a gigabyte at 2 MB a second. */
+/**
+ * The total limit for a job's command, because a command that retries for ever always seems to make progress.
+ * The size of one file does not grow with the database, and this limit allows a gigabyte at 2 MB per second.
+ */
 const JOB_DEADLINE_MS = 10 * 60_000;
-/** Nobody can cancel a command outside a job, and its member soon asks anew. */
+/**
+ * The limit for a command outside a job. Nobody can cancel that command, and the member soon repeats its
+ * request.
+ */
 const DEADLINE_MS = 60_000;
 
 /**
- * pgBackRest and WAL-G take each file for the beginning of a replay, and fetch the next ones in the background. That is traffic for nothing,
- * and an answer from their spool does not show that the repository has the file. pgBackRest's spool for archiving takes only
- * files that wait for PostgreSQL's archiver.
+ * Returns environment variables that turn off prefetching and spooling. pgBackRest and WAL-G treat each
+ * request as the start of a replay, and fetch the following files in the background. That wastes traffic, and
+ * a file served from their spool does not prove that the repository has it. For archiving, pgBackRest's spool
+ * accepts only files that are waiting for PostgreSQL's archiver.
  *
- * Variables count before the tools' files, and after options in the command: with `--archive-async` there, the queue is as short as it can be.
+ * Environment variables override the tools' configuration files, but not options in the command. If the
+ * command has `--archive-async`, the variables only make the queue as short as possible.
  */
 function withoutSpool(command: string): Readonly<Record<string, string>> {
   return {
-    // pgBackRest refuses that option without `archive-async`.
+    // pgBackRest refuses `--spool-path` unless `archive-async` is on.
     ...(command.includes("--spool-path") ? {} : { PGBACKREST_ARCHIVE_ASYNC: "n" }),
     PGBACKREST_ARCHIVE_GET_QUEUE_MAX: "0",
     WALG_DOWNLOAD_CONCURRENCY: "1",
   };
 }
 
-/** How `restore_command` ended without a file. */
+/** The outcome of a `restore_command` that returned no file. */
 export interface Miss {
-  /** Null: a signal or a time limit has ended it. */
+  /** Null if a signal or a time limit terminated the command. */
   readonly exitCode: number | null;
-  /** It may contain a key. */
+  /** The command's error output, which may contain a secret key. */
   readonly said: string;
 }
 
-/** @returns false if the command failed. That does not show that the archive lacks the file: it may be out of reach. */
+/**
+ * Fetches one file with `restore_command`.
+ * @returns false if the command failed. That does not prove that the archive lacks the file, because the
+ * archive may be unreachable.
+ */
 export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
   return (await runRestoreCommand(fetch)) === null;
 }
 
-/** Runs `restore_command` or `archive_command` as PostgreSQL does: in the data directory, with its environment. */
+/**
+ * Runs `restore_command` or `archive_command` as PostgreSQL does: in the data directory, and with the
+ * server's environment.
+ */
 export function runWalCommand(
   template: string,
   placeholders: RegExp,
@@ -70,7 +95,7 @@ export function runWalCommand(
   return runProgram({ command, directory, environment, ...limit });
 }
 
-/** @returns null if it succeeded. */
+/** Runs `restore_command` for one file. @returns how the command failed, or null if it succeeded. */
 export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | null> {
   const run = await runWalCommand(fetch.restoreCommand, /%([pfr%])/g, fetch);
   if (run.ok) return null;

@@ -1,4 +1,7 @@
-/** Says what a commit has done to users' tables. The WAL has only numbers, so the live catalog tells which of them are tables. Pure. */
+/**
+ * Determines what a committed transaction did to users' tables. The WAL has only OIDs and file numbers, so
+ * the live catalog shows which of them are tables. The functions are pure.
+ */
 import type { FoundChange } from "../../cluster/backup/look-back.ts";
 import type { Commit } from "./read-commits.ts";
 
@@ -7,19 +10,28 @@ export interface Relation {
   readonly oid: number;
   readonly file: number;
   readonly name: string;
-  /** It is a user's table whose rows a backup has: no index, catalog, TOAST table or unlogged table. */
+  /**
+   * Whether the relation is a user's table whose rows are in backups, and not an index, catalog, TOAST table
+   * or unlogged table.
+   */
   readonly isTable: boolean;
 }
 
-/** The relations of a database, by their OIDs and by their files. Both numbers come from one counter. */
+/**
+ * The relations of a database, keyed both by OID and by relfilenode. One map can hold both, because both
+ * numbers come from one counter.
+ */
 type Catalog = ReadonlyMap<number, Relation>;
 type Judged = Pick<FoundChange, "kind" | "isUncertain" | "relations" | "rows">;
 
-/** Objects below it come from `initdb`. */
+/** Objects with a lower OID were created by `initdb`. */
 const FIRST_NORMAL_OID = 16_384;
 const [PG_TYPE, PG_CLASS] = [1247, 1259];
 
-/** The query for the relations that `changesOf` needs for these commits of one database. It locks no table. */
+/**
+ * Returns the query for the relations that `changesOf` needs for these commits, which must all be of one
+ * database. The query locks no user table.
+ */
 export function relationsQuery(commits: readonly Commit[]): string {
   const ids = commits.flatMap(({ of }) => [
     ...of("delete").keys(),
@@ -34,12 +46,18 @@ export function relationsQuery(commits: readonly Commit[]): string {
     WHERE oid = ${wanted} OR file = ${wanted}`;
 }
 
-/** Whether `changesOf` may find anything, so that the catalog is not asked about ordinary transactions. */
+/**
+ * Checks whether `changesOf` may find anything in the commit, so that the catalog is not queried for ordinary
+ * transactions.
+ */
 export function mayMatter(commit: Commit, minRows: number): boolean {
   return commit.of("remove").size > 0 || changesOf(commit, new Map(), minRows).length > 0;
 }
 
-/** @param catalog is empty if the database cannot be asked. */
+/**
+ * Returns the drops, truncations, rewrites and large deletions or updates that the commit made.
+ * @param catalog is empty if the database cannot be queried.
+ */
 export function changesOf(commit: Commit, catalog: Catalog, minRows: number): Judged[] {
   if (commit.of("drop-database").size > 0)
     return [{ kind: "drop-database", isUncertain: false, relations: [], rows: null }];
@@ -51,7 +69,10 @@ export function changesOf(commit: Commit, catalog: Catalog, minRows: number): Ju
   );
 }
 
-/** VACUUM FULL, CLUSTER and ALTER TABLE fill a new table, whose file has the number of its OID, and drop it after swapping the files. */
+/**
+ * Checks whether the transaction rewrote a table. VACUUM FULL, CLUSTER and ALTER TABLE fill a new table whose
+ * relfilenode equals its OID, swap the files, and then drop the new table.
+ */
 function rewrites({ of }: Commit): boolean {
   return !new Set(of("drop").keys()).isDisjointFrom(of("create"));
 }
@@ -59,17 +80,22 @@ function rewrites({ of }: Commit): boolean {
 function dropIn(commit: Commit, catalog: Catalog): Judged {
   const [created, deleted] = [commit.of("create"), commit.of("delete")];
   const gone = new Set(commit.of("drop").keys()).difference(created);
-  // A table has a row type, and an index or a sequence has none. Nothing shows that if the catalogs' files have changed since.
+  // Dropping a table deletes its row type from `pg_type`, whereas an index or a sequence has no row type.
+  // This evidence is unavailable if the catalogs have been moved to new files since the commit.
   const [hasType, isKnown] = [PG_TYPE, PG_CLASS].map(
     (oid) => deleted.has(oid) || deleted.has(catalog.get(oid)?.file ?? 0),
   );
-  // A temporary table may have been dropped beside a TRUNCATE, and a rewrite drops the old TOAST table.
+  // The drop is uncertain if it may be a side effect: a temporary table may have been dropped together with a
+  // TRUNCATE, and a rewrite drops the old TOAST table.
   const losesFile = created.size === 0 || !gone.isDisjointFrom(commit.of("remove"));
   const isUncertain = !hasType || !losesFile || rewrites(commit);
   return { kind: "drop", isUncertain, relations: hasType || !isKnown ? [...gone] : [], rows: null };
 }
 
-/** REINDEX replaces files too, and locks only indexes exclusively. A move to another tablespace replaces none. */
+/**
+ * Returns the tables that the commit truncated or rewrote. REINDEX also replaces files, but takes exclusive
+ * locks only on indexes. A move to another tablespace does not qualify as replacing a file.
+ */
 function truncationIn(commit: Commit, catalog: Catalog): Judged {
   const { of } = commit;
   const [created, kind] = [of("create"), rewrites(commit) ? "rewrite" : "truncate"] as const;
@@ -78,7 +104,7 @@ function truncationIn(commit: Commit, catalog: Catalog): Judged {
     of("replace").size === 0
       ? []
       : [...new Set(of("lock").keys()).difference(created).difference(of("drop"))];
-  // A table whose file is older than the transaction was only locked by it.
+  // If a table's file is older than the transaction, the transaction only locked that table.
   const tables = locked
     .flatMap((oid) => catalog.get(oid) ?? [])
     .filter(({ isTable, file }) => isTable && file >= oldest);
@@ -89,7 +115,10 @@ function truncationIn(commit: Commit, catalog: Catalog): Judged {
   return { kind, isUncertain, relations, rows: null };
 }
 
-/** A file that no relation has any more may have been a TOAST table's, whose rows are pieces of values. */
+/**
+ * Adds up the rows that the commit deleted or updated. The result is uncertain if a file no longer belongs to
+ * any relation, because it may have been a TOAST table, whose rows are only chunks of values.
+ */
 function rowsIn({ of }: Commit, catalog: Catalog, kind: "delete" | "update"): Judged {
   const counted = [...of(kind)].filter(([file]) => catalog.get(file)?.isTable ?? file >= FIRST_NORMAL_OID);
   const relations = counted.map(([file]) => catalog.get(file)?.oid ?? file);

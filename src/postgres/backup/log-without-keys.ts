@@ -1,10 +1,16 @@
-/** What may be passed on of PostgreSQL's messages, which quote commands and the values of parameters. */
+/**
+ * Masks the commands and parameter values that PostgreSQL quotes in its messages, because they may contain
+ * secrets.
+ */
 import { MASK } from "../../cluster/spec/secrets.ts";
 
-/** After these words PostgreSQL quotes a command, or the new value of a parameter. */
+/**
+ * Matches the phrases after which PostgreSQL quotes a command or the new value of a parameter, and the rest
+ * of the message.
+ */
 const QUOTED = /(command was: |command (?=["«»„“])|changed to (?=")).*/s;
 
-/** One message of PostgreSQL's, without the command or the value that it quotes. */
+/** Returns a message of PostgreSQL with the quoted command or parameter value masked. */
 export function withoutQuoted(message: string): string {
   return message.replace(QUOTED, `$1${MASK}`);
 }

@@ -1,3 +1,4 @@
+/** Takes a base backup of the local server with `pg_basebackup`, and verifies it with `pg_verifybackup`. */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,32 +11,45 @@ import { encloseTablespaces, type Locations, TABLESPACES } from "./backup-tables
 
 export interface BackupRun {
   readonly binDirectory: string;
-  /** The local server. */
+  /** The socket directory of the local server. */
   readonly socketDirectory: string;
   readonly port: number;
   readonly tablespaces: Locations;
-  /** An empty directory. */
+  /** The empty directory into which the backup is written. */
   readonly target: string;
   readonly program: JobProgram;
   readonly onProgress: (progress: CopyProgress) => void;
 }
 
-/** What a finished backup says of itself. */
+/** The facts about a completed backup. */
 export interface MadeBackup {
-  /** The WAL file in which its recovery begins. */
+  /** The WAL file in which the recovery of the backup starts. */
   readonly startWal: string;
-  /** PostgreSQL's `pg_verifybackup` found every file as it was. False: this installation has no such program. */
+  /**
+   * True if `pg_verifybackup` found every file intact. False if this installation has no `pg_verifybackup`.
+   */
   readonly isVerified: boolean;
 }
 
-/** PostgreSQL only warns. The path in a tablespace is absolute. Links to logs, certificates and configuration do no harm. */
+/**
+ * Matches PostgreSQL's warning that the backup skips a link or special file in a directory with data.
+ * PostgreSQL only warns, although the backup is then incomplete. Paths in a tablespace are absolute. Skipped
+ * links to logs, certificates and configuration files do no harm.
+ */
 const SKIPPED_DATA =
   /skipping special file "(\/.*|\.\/(?:base|global|pg_(?:commit_ts|logical|multixact|tblspc|twophase|xact))(?:\/.*)?)"/;
 const SHELL = "/bin/sh";
-/** Only a child of the shell enters the directory, which may hang. The shell stays where a later supervisor finds it. */
+/**
+ * A command prefix that runs a program in a given directory. Only a child of the shell changes into that
+ * directory, whose storage may hang. The shell keeps its working directory, by which a later supervisor finds
+ * it.
+ */
 const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
 
-/** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
+/**
+ * Takes a full backup of the server on this host, including the WAL that makes it consistent. Either the
+ * backup is complete, or the error gives the reason.
+ */
 export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
   const { binDirectory, socketDirectory, port, target, program, onProgress } = run;
   const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C -c client_min_messages=warning'`;
@@ -75,7 +89,8 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
   const verify = join(binDirectory, "pg_verifybackup");
   if (!existsSync(verify)) return ok({ startWal, isVerified: false });
   const verified = await runProgram({
-    // It reads tablespaces through their links. It hands the path to a shell, so that is none with a name in it.
+    // `pg_verifybackup` reads tablespaces through their links, so their directory is ignored. It passes the
+    // backup's path to a shell, so it is given "." and not a path that contains arbitrary names.
     command: [...IN_DIRECTORY, target, verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
     ...program,
   });

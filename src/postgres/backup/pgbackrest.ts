@@ -1,5 +1,5 @@
 /**
- * pgBackRest's command lines, and what its `info` says. Pure.
+ * Builds pgBackRest's command lines, and parses its output. The functions are pure.
  *
  * @see https://pgbackrest.org/command.html
  */
@@ -15,9 +15,15 @@ import { NOTED_HOMES } from "./backup-tablespaces.ts";
 export const ANNOTATION = {
   member: "guacamole-member",
   operation: "guacamole-operation",
-  /** OIDs with commas between them, or `none`. `info` has them only for one backup at a time. */
+  /**
+   * The value is a comma-separated list of tablespace OIDs, or `none`. The annotation is needed because
+   * `info` lists tablespaces only for one backup at a time.
+   */
   tablespaces: "guacamole-tablespaces",
-  /** As in `Backup`, with commas between them. It stays only if pgBackRest has said that it copied the file. */
+  /**
+   * The value is `Backup.stateKeys` as a comma-separated list. The annotation is removed again unless
+   * pgBackRest has reported that it copied the cluster state file.
+   */
   stateKeys: "guacamole-state-keys",
 } as const;
 
@@ -27,7 +33,10 @@ export const TYPE_OPTION: Readonly<Record<BackupType, string>> = {
   incremental: "incr",
 };
 
-/** The program with the host's file, stanza and repository, and then `args`. `stanza-create` and `check` take no repository. */
+/**
+ * Returns a pgBackRest command line with the configuration file, stanza and repository, followed by `args`.
+ * `stanza-create` and `check` do not accept a repository.
+ */
 export function pgbackrestCommand(tool: PgBackRest, ...args: readonly string[]): readonly string[] {
   return [
     tool.program,
@@ -38,36 +47,51 @@ export function pgbackrestCommand(tool: PgBackRest, ...args: readonly string[]):
   ];
 }
 
-/** Whatever the host's file says: errors go to standard error, and nothing else does. Releases differ in that. */
+/**
+ * Returns options that send errors, and nothing else, to standard error, whatever pgBackRest's configuration
+ * file sets. The defaults differ between releases.
+ */
 export function logOptions(console: "off" | "detail"): readonly string[] {
   return [`--log-level-console=${console}`, "--log-level-stderr=error", "--no-log-timestamp"];
 }
 
-/** Its output is for `backupsInInfo`. */
+/** Returns the `info` command whose output `backupsInInfo` parses. */
 export function infoCommand(tool: PgBackRest, ...options: readonly string[]): readonly string[] {
   return pgbackrestCommand(tool, ...options, ...logOptions("off"), "--output=json", "info");
 }
 
-/** Its output is for `whyNoBackups`. It reads the host's file, and asks no repository. */
+/**
+ * Returns the command whose output `whyNoBackups` parses. The command reads only pgBackRest's configuration
+ * file, and contacts no repository.
+ */
 export function repositoryHostCommand(tool: PgBackRest): readonly string[] {
   return pgbackrestCommand(tool, "help", "backup", "repo-host");
 }
 
-/** Before 2.55, `backup` and `expire` run only on the repository's host. Elsewhere they end with this exit code. */
+/**
+ * Before pgBackRest 2.55, `backup` and `expire` run only on the repository host. On any other host they fail
+ * with `exitCode`.
+ */
 export const ON_OTHER_HOST = {
   untilMinor: 55,
   exitCode: 72,
   why: "before 2.55, pgBackRest makes and removes backups only on its repository's host (repo-host). Install 2.55 or newer there and on the members' hosts, or run 'pgbackrest backup' there",
 } as const;
 
-/** Null: nothing is known against backups on this host. Release 2.45 tells the host of its first repository only. */
+/**
+ * Returns why pgBackRest cannot take backups on this host, or null if no obstacle is known. pgBackRest 2.45
+ * shows the `repo-host` of its first repository only.
+ */
 export function whyNoBackups({ repository }: PgBackRest, help: string): string | null {
   const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < ON_OTHER_HOST.untilMinor;
   const labels = (repository ?? 1) === 1 ? "current|  repo1" : `  repo${repository}`;
   return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? ON_OTHER_HOST.why : null;
 }
 
-/** The words as a command of the shell, in which no `%p` is left to be replaced. */
+/**
+ * Quotes the words as a shell command. A literal `%p` is split by quotes, so that it is not replaced as a
+ * placeholder later.
+ */
 export function shellCommand(words: readonly string[]): string {
   const quoted = (word: string) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
   return words.map((word) => quoted(word).replaceAll("%p", "%''p")).join(" ");
@@ -77,14 +101,18 @@ const OWN_DIRECTORY = 'export PGBACKREST_PG1_PATH="$PWD"; ';
 const FIXED_PATH = / --pg1-path=(?:\/[^\s"'$`\\]*|"\/[^"$`]*")(?= )/g;
 
 /**
- * A `restore_command` for the recovery of a copy. pgBackRest reads the control file in `pg1-path`, which its own file or the command sets to the
- * member's data directory, and there may be no data.
+ * Adapts a `restore_command` for the recovery of a copy, by setting pgBackRest's `pg1-path` to the working
+ * directory. pgBackRest reads the control file in `pg1-path`. Its configuration file or the command sets that
+ * path to the member's data directory, which may have no data.
  */
 export function inOwnDirectory(command: string): string {
   return OWN_DIRECTORY + command.replace(OWN_DIRECTORY, "").replaceAll(FIXED_PATH, "");
 }
 
-/** The host's file may have options for restores in place. They would write into the live WAL and tablespaces, or leave databases out. */
+/**
+ * Options that make pgBackRest restore everything into a separate directory. Its configuration file may have
+ * options for in-place restores, which would write into the live WAL and tablespaces, or leave out databases.
+ */
 const WHOLE_AND_APART = [
   "--no-delta",
   "--no-link-all",
@@ -95,8 +123,10 @@ const WHOLE_AND_APART = [
 ];
 
 /**
- * guacamole chooses the timeline and recovers the copy. Unless told `current`, pgBackRest 2.55 refuses a backup that is not on the history of the
- * archive's latest timeline. That option excludes `--type=none`, so recovery settings are written: the other two keep the host's file out of them.
+ * Options that leave the choice of the timeline and the recovery to guacamole. Without
+ * `--target-timeline=current`, pgBackRest 2.55 refuses a backup that is not on the history of the archive's
+ * latest timeline. That option cannot be combined with `--type=none`, so pgBackRest writes recovery settings.
+ * The other two options keep values from pgBackRest's configuration file out of those settings.
  */
 const NO_RECOVERY = [
   "--target-timeline=current",
@@ -107,7 +137,8 @@ const NO_RECOVERY = [
 function restoreCommand(tool: PgBackRest, label: string): string {
   const words = pgbackrestCommand(tool, `--set=${label}`, ...NO_RECOVERY, ...WHOLE_AND_APART);
   const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
-  // A backup that was made by hand has no such file, but `info` prints `NAME (OID) => DIRECTORY`.
+  // A backup that was taken by hand lacks the file `NOTED_HOMES` with the tablespace locations. The file is
+  // then created from the output of `info`, which prints `NAME (OID) => DIRECTORY`.
   const info = shellCommand(pgbackrestCommand(tool, `--set=${label}`, ...logOptions("off"), "info"));
   const homes = String.raw`sed -n 's/\\/&&/g; s/^ .* (\([0-9]*\)) => /\1 /p' > %p/${NOTED_HOMES}`;
   return `${restore} && { test -e %p/${NOTED_HOMES} || test ! -d %p.tablespaces || ${info} | ${homes}; }`;
@@ -122,19 +153,19 @@ interface InfoBackup {
   readonly label: string;
   readonly type: string;
   readonly prior: string | null;
-  /** Null: it was made of a stopped server. */
+  /** The first and last WAL file of the backup. Both are null if the backup was taken of a stopped server. */
   readonly archive: { readonly start: string | null; readonly stop: string | null };
-  /** Absent: made by a release before 2.38. */
+  /** Absent if the backup was taken by a pgBackRest release before 2.38. */
   readonly lsn?: { readonly stop: string };
   readonly timestamp: { readonly start: number; readonly stop: number };
   readonly info: { readonly size: number };
   readonly database: { readonly id: number; readonly "repo-key": number };
-  /** Pages with wrong checksums were found. */
+  /** True if the backup has pages with wrong checksums. */
   readonly error?: boolean;
-  /** The files with those pages. Only with `--set`. */
+  /** The files that have pages with wrong checksums. Present only with `--set`. */
   readonly "error-list"?: readonly string[];
   readonly annotation?: Readonly<Record<string, string>>;
-  /** Only with `--set`. */
+  /** Present only with `--set`. */
   readonly tablespace?: readonly { readonly oid: number }[] | null;
 }
 
@@ -153,22 +184,26 @@ interface InfoStanza {
 
 export interface ListedBackup {
   readonly backup: Backup;
-  /** The OIDs. Null: this answer does not say. */
+  /** The OIDs of the backup's tablespaces, or null if this `info` output does not include them. */
   readonly tablespaces: readonly string[] | null;
-  /** Those with damaged pages, if this answer says. */
+  /** The files with damaged pages. Empty if this `info` output does not include them. */
   readonly damagedFiles: readonly string[];
 }
 
-/** The codes of a repository's status. */
+/** The status codes that `info` reports for a repository. */
 const [FINE, NO_STANZA_PATH, NO_BACKUP, NO_STANZA_DATA] = [0, 1, 2, 3];
 
-/** The repository has no such stanza. A directory that is not mounted looks the same. */
+/**
+ * Thrown if the repository lacks the stanza. A repository directory that is not mounted causes the same
+ * error.
+ */
 export class StanzaMissing extends Error {}
 
 /**
- * The backups of the tool's repository in the output of `info --output=json`, oldest first.
+ * Returns the backups of the tool's repository from the output of `info --output=json`, oldest first.
  *
- * @throws {Error} if the repository cannot be read, which `info` reports with exit code 0.
+ * @throws {Error} if the repository cannot be read. `info` reports that in its output, and still exits with
+ * code 0.
  */
 export function backupsInInfo(tool: PgBackRest, output: string): readonly ListedBackup[] {
   const { stanza, key } = repositoryIn(tool, output);
@@ -177,7 +212,11 @@ export function backupsInInfo(tool: PgBackRest, output: string): readonly Listed
     .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
 }
 
-/** What `expire` goes by: the number of full backups of any system, and this system's first and last WAL. @throws {Error} as `backupsInInfo`. */
+/**
+ * Returns the facts that `expire` needs: the number of full backups of any system identifier, and this
+ * system's first archived, last archived and first needed WAL file.
+ * @throws {Error} if the repository cannot be read.
+ */
 export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier: string) {
   const { stanza, key } = repositoryIn(tool, output);
   const isOurs = ({ database }: Pick<InfoBackup, "database">) =>
@@ -195,7 +234,10 @@ export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier
   };
 }
 
-/** The stanza, and the number of the repository that is used. @throws {Error} as `backupsInInfo`. */
+/**
+ * Returns the stanza from the output of `info`, and the number of the repository in use.
+ * @throws {Error} if the repository lacks the stanza or cannot be read.
+ */
 export function repositoryIn(
   tool: PgBackRest,
   output: string,
@@ -214,7 +256,10 @@ export function repositoryIn(
   return { stanza, key };
 }
 
-/** Each repository in the output of an `info` without `--repo`. @throws {Error} if it names none. */
+/**
+ * Returns the state of the stanza in each repository, from the output of an `info` without `--repo`.
+ * @throws {Error} if the output lists no repository.
+ */
 export function stanzasInInfo(tool: PgBackRest, output: string): readonly RepositoryStanza[] {
   const { repo = [], db = [] } = parseInfo(output).find(({ name }) => name === tool.stanza) ?? {};
   if (repo.length === 0)
@@ -232,9 +277,12 @@ export function stanzasInInfo(tool: PgBackRest, output: string): readonly Reposi
   });
 }
 
-/** After a refusal by an object store, pgBackRest prints all of the request and the answer. Only the store's code says more than the first line. */
+/**
+ * Shortens an error message of pgBackRest. After a refusal by an object store, pgBackRest prints the entire
+ * request and response, of which only the store's error code adds anything to the first line.
+ */
 export function withoutHeaders(message: string): string {
-  // The rest is what the wrong key has made of the file.
+  // The rest of this message is garbage that results from decrypting the file with the wrong key.
   if (/^\[(?:Crypto|Format)Error\] unable to load info file/.test(message))
     return "its info file cannot be decrypted: repo-cipher-pass or repo-cipher-type is wrong, or the file is damaged";
   const [first = "", ...parts] = message.split(/:?\n\*\*\* /);
@@ -243,13 +291,17 @@ export function withoutHeaders(message: string): string {
 }
 
 function parseInfo(output: string): readonly InfoStanza[] {
-  // A system identifier has more digits than a number keeps. A message may have raw bytes, as a wrong passphrase makes them.
+  // System identifiers are turned into strings, because they have more digits than a JavaScript number can
+  // hold. Control characters are replaced, because a wrong passphrase puts raw bytes into a message.
   const info = parseJson(output.replaceAll(/\p{Cc}/gu, " ").replace(/(?<=[{,]"system-id":)\d+/g, '"$&"'));
   if (!Array.isArray(info)) throw new Error("pgBackRest's info is not a list of stanzas");
   return info;
 }
 
-/** None for a backup of a stopped server: it does not say where its WAL begins. */
+/**
+ * Converts one backup from the output of `info`. Returns an empty list for a backup of a stopped server,
+ * because pgBackRest does not report where its WAL starts.
+ */
 function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonly ListedBackup[] {
   const { label, prior, archive, timestamp, database, annotation = {} } = told;
   if (archive.start === null || archive.stop === null) return [];
@@ -261,7 +313,8 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     name: label,
     member: annotation[ANNOTATION.member] ?? "",
     startedAtMs: timestamp.start * 1_000,
-    // pgBackRest cuts the fraction off, and no moment before the end can be restored.
+    // pgBackRest truncates the stop time to seconds. It is rounded up, because no moment before the end of
+    // the backup can be restored.
     endedAtMs: (timestamp.stop + 1) * 1_000,
     startWal: archive.start,
     ...(lsn.ok ? { end: { timeline, lsn: lsn.value } } : {}),
@@ -271,7 +324,9 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     ...(system === undefined ? {} : { systemIdentifier: system["system-id"] }),
     type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
     ...(prior === null ? {} : { prior }),
-    // guacamole decides whether a backup with damaged pages is used, and 2.60 would refuse it. Earlier releases fail on that option, but not on its variable.
+    // guacamole decides whether a backup with damaged pages is used, but pgBackRest 2.60 would refuse to
+    // restore it. The check is turned off by an environment variable, because earlier releases fail on the
+    // equivalent option.
     command: `${told.error ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : ""}${restoreCommand(tool, label)}`,
     ...(stateKeys === undefined ? {} : { stateKeys }),
   };
@@ -280,7 +335,9 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
   return [{ backup, tablespaces: detailed ?? noted ?? null, damagedFiles: told["error-list"] ?? [] }];
 }
 
-/** What a line of `backup --log-level-console=detail` says: the percentage that is copied, or the label. */
+/**
+ * Extracts the percentage copied or the backup's label from a line of `backup --log-level-console=detail`.
+ */
 export function parseBackupLine(line: string): { readonly percent?: number; readonly label?: string } {
   const label = /INFO: new backup label = (\S+)$/.exec(line)?.[1];
   if (label !== undefined) return { label };
@@ -288,7 +345,10 @@ export function parseBackupLine(line: string): { readonly percent?: number; read
   return percent === undefined ? {} : { percent: Number(percent) };
 }
 
-/** The directory of a repository on this host, by the line with which `backup` begins. Null: it is elsewhere, or that is another line. */
+/**
+ * Returns the directory of the repository from the first log line of `backup`, which lists the options.
+ * Returns null if the repository is not on this host, or for any other line.
+ */
 export function localRepositoryIn(line: string, repository: number): string | null {
   if (!line.includes("INFO: backup command begin")) return null;
   const option = (name: string) => {
@@ -301,7 +361,10 @@ export function localRepositoryIn(line: string, repository: number): string | nu
   return isLocal ? (option("path") ?? "/var/lib/pgbackrest") : null;
 }
 
-/** When a backup began, by its label, which is in this host's time. Null: that is no label. */
+/**
+ * Returns the time at which a backup started, from its label, which is in this host's local time. Returns
+ * null if the text is not a label.
+ */
 export function beginOfLabel(label: string): number | null {
   const time = /^(?:\d{8}-\d{6}F_(?=.*[DI]$))?(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)[FDI]$/.exec(label);
   if (time === null) return null;

@@ -1,5 +1,6 @@
 /**
- * Adds up what each transaction does, from the lines of `pg_waldump` 15 to 19. It keeps counts only for transactions that are open.
+ * Adds up what each transaction does, from the output lines of `pg_waldump` 15 to 19. Counts are held in
+ * memory only while their transaction is open.
  *
  * @see heapdesc.c, xactdesc.c, standbydesc.c, smgrdesc.c and dbasedesc.c
  */
@@ -8,8 +9,12 @@
 export const MANAGERS = ["Heap", "Transaction", "Standby", "Storage", "Database"];
 
 /**
- * Rows are counted by the number of their file in `delete` and `update`. `create` and `remove` have files too, and `replace` the removed
- * files whose tablespace has got a new one. `lock` (exclusively) and `drop` have the OIDs of relations of any kind, and `drop-database` any entry.
+ * The kinds of action that are counted for a transaction, each by a number:
+ * - `delete` and `update` count rows by relfilenode.
+ * - `create` and `remove` list relfilenodes. `replace` lists the removed files in whose tablespace the
+ *   transaction also created a file.
+ * - `lock` (an exclusive lock) and `drop` list the OIDs of relations of any kind.
+ * - `drop-database` has an entry, whose number means nothing, if a database was dropped.
  */
 type Deed = "delete" | "update" | "create" | "remove" | "replace" | "lock" | "drop" | "drop-database";
 
@@ -17,35 +22,51 @@ type Deed = "delete" | "update" | "create" | "remove" | "replace" | "lock" | "dr
 export interface Commit {
   readonly xid: number;
   readonly atMs: number;
-  /** A recovery that ends with the record at this position has nothing of the transaction. */
+  /**
+   * The recovery target that excludes the transaction: a recovery that stops after the record at this LSN
+   * contains none of its effects.
+   */
   readonly toLsn: string;
   readonly databaseOid: string;
+  /** Returns the counts of one kind of action, keyed by relfilenode or OID. */
   readonly of: (deed: Deed) => ReadonlyMap<number, number>;
 }
 
 const RECORD = /^rmgr: (\w+) .*? tx: +(\d+), lsn: \S+ prev (\S+), desc: ([A-Z_]+)\S* (.*)/;
 const PAGE = /blkref #0: rel \d+\/(\d+)\/(\d+) blk \d+/;
 const FILE = /(\S*\/(\d+))\/(\d+)/;
-/** These flags of a deletion mark a row of `ON CONFLICT` that was never visible, and a row that moves to another partition. */
+/**
+ * Flags of a heap DELETE record. The first is set for a speculative row of `ON CONFLICT` that was never
+ * visible, and the second for a row that moves to another partition.
+ */
 const [SPECULATIVE, MOVED] = [0x08, 0x10];
-/** One count is of one subtransaction and one relation. */
+/** The limit on counters in memory. There is one counter per subtransaction, kind of action and relation. */
 const COUNTS_MAX = 100_000;
 
 export class CommitReader {
-  /** Some records were not counted, because too many counts were open at once. */
+  /** True if some records were not counted, because `COUNTS_MAX` was reached. */
   isOverflowed = false;
-  /** By transaction id. The key of a count has the deed, the database, and a file or an OID. */
+  /**
+   * The counters of open transactions, by transaction id. A counter's key consists of the kind of action, the
+   * database, and a relfilenode or OID.
+   */
   readonly #open = new Map<number, Map<string, number>>();
   #size = 0;
-  /** The last row of a shared catalog that was overwritten, and the position of the record before that. */
+  /**
+   * The last row of a shared catalog that was updated in place, and the LSN of the record before that update.
+   */
   #overwritten = { row: "", previous: "" };
 
-  /** @returns the transaction that this line commits, if it does. */
+  /**
+   * Processes one line of `pg_waldump`.
+   * @returns the transaction if the line is its commit record, and otherwise null.
+   */
   read(line: string): Commit | null {
     const [, manager, id, previous = "", kind = "", words = ""] = RECORD.exec(line) ?? [];
     const xid = Number(id);
     if (manager === "Heap" && kind !== "INSERT") this.#readRow(xid, kind, words, previous);
-    // Each checkpoint repeats the locks, in a record of no transaction.
+    // Each checkpoint logs the locks again in a record without a transaction id, so the holder is taken from
+    // the record's description.
     if (manager === "Standby")
       for (const [, holder, database, oid] of words.matchAll(/xid (\d+) db (\d+) rel (\d+)/g))
         this.#count(Number(holder), `lock ${database} ${oid}`);
@@ -64,7 +85,8 @@ export class CommitReader {
     const [page, database, file] = PAGE.exec(words) ?? [];
     const flags = kind === "DELETE" ? Number(/flags:? (0x\w+)/.exec(words)?.[1]) : 0;
     if (database === "0") {
-      // DROP DATABASE marks the database as invalid before it deletes that row, and no rollback takes the mark back.
+      // DROP DATABASE sets the `pg_database` row to invalid in place before it deletes the row, and no
+      // rollback undoes that. So the recovery target must lie before the in-place update.
       const row = `${page} ${/\boff:? (\d+)/.exec(words)?.[1]}`;
       if (kind === "INPLACE") this.#overwritten = { row, previous };
       if (kind === "DELETE" && row === this.#overwritten.row)
@@ -83,9 +105,12 @@ export class CommitReader {
     this.#open.set(xid, counts.set(key, before + 1));
   }
 
-  /** A commit does not list the subtransactions that were rolled back. Each of those has ended with a record of its own. */
+  /**
+   * Handles a commit or abort record. A commit record does not list the subtransactions that were rolled
+   * back, but each of them has already had its own abort record.
+   */
   #end(own: number, kind: string, words: string, previous: string): Commit | null {
-    // The end of a prepared transaction names its id before the time.
+    // The commit or abort record of a prepared transaction has the transaction's id before the time.
     const [, top = own, day, time] = /^(?:(\d+): )?(\S+) (\S+)/.exec(words) ?? [];
     const listed = (label: string) => words.split(`; ${label}: `)[1]?.split(";")[0]?.split(" ") ?? [];
     const all = new Map<string, number>();
@@ -98,7 +123,7 @@ export class CommitReader {
     for (const [, directory, database = 0, file] of listed("rels").map((path) => FILE.exec(path) ?? []))
       for (const deed of all.has(`in 0 ${directory}`) ? ["remove", "replace"] : ["remove"])
         all.set(`${deed} ${database} ${file}`, 1);
-    // Statistics of the kind 2 are those of a relation.
+    // Dropped statistics of kind 2 belong to a relation.
     for (const each of listed("dropped stats"))
       if (each.startsWith("2/")) all.set(`drop ${each.slice(2).replace("/", " ")}`, 1);
     const counts = [...all].map(([key, count]) => [key.split(" "), count] as const);

@@ -1,6 +1,9 @@
 /**
- * Recovers a copy of a base backup to a target, in a server of its own. That has the cluster's configuration, and reaches nothing that lives:
- * it only reads the archive. It ends with a promotion, so that no WAL after the target is ever replayed on that data.
+ * Recovers a copy of a base backup to a target, in a separate PostgreSQL server.
+ *
+ * That server has the cluster's configuration, but is isolated from the live cluster: it only reads the
+ * archive. The recovery ends with a promotion, so that no WAL after the target is ever replayed on the
+ * recovered data.
  */
 
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -19,51 +22,61 @@ import { type Unusable, unusableIn } from "./unusable-objects.ts";
 
 export interface BackupRecovery {
   readonly binDirectory: string;
-  /** A copy: it is changed. */
+  /** The copy of the backup, which the recovery modifies. */
   readonly dataDirectory: string;
-  /** For its configuration, its socket and its log. */
+  /** The directory for the recovering server's configuration, socket and log. */
   readonly workDirectory: string;
-  /** The configuration of the member's own server. It may be missing. */
+  /** The configuration file of the member's PostgreSQL. The file may be missing. */
   readonly memberConfigFile: string;
   readonly memberDataDirectory: string;
-  /** The most prepared transactions at a time, by the control files. A recovery raises it if the WAL has more. */
+  /**
+   * The value for `max_prepared_transactions`, taken from the control files. The recovery is retried with a
+   * higher value if the WAL needs one.
+   */
   readonly preparedMax: number;
-  /** The member has data of its own. */
+  /** Whether the member has a data directory with data, in addition to the copy. */
   readonly isBesideData: boolean;
-  /** An operator has emptied the places of the tablespaces that are newer than the backup. */
+  /**
+   * Whether replay may create tablespaces. True if an operator has emptied the locations of the tablespaces
+   * that are newer than the backup.
+   */
   readonly mayLinkTablespaces: boolean;
-  /** Null: as `postgresql.auto.conf` of the backup says. */
+  /** If null, the target in the backup's `postgresql.auto.conf` applies. */
   readonly target: RestoreTarget | null;
-  /** Recovery ends before this record, in place of the target. */
+  /** If set, recovery stops before the record at this LSN, instead of at `target`. */
   readonly stopLsn?: Lsn | undefined;
-  /** `recovery_target_timeline`, where there is a target. */
+  /** The value for `recovery_target_timeline`. It is used only if `target` or `stopLsn` is set. */
   readonly timeline: string;
-  /** If the WAL ends before the target, recovery ends there too. */
+  /** Whether recovery may end where the WAL ends, if that is before the target. */
   readonly acceptsShorter: boolean;
-  /** Null: as `postgresql.auto.conf` says. */
+  /** If null, the `restore_command` in the backup's `postgresql.auto.conf` applies. */
   readonly restoreCommand: string | null;
-  /** The server yields to the member's own. */
+  /** Whether the recovering server runs at a lower priority than the member's PostgreSQL. */
   readonly isBackground?: boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** Files of a server that ran, or was recovered, before. */
+/** Files that an earlier run or recovery of a server may have left in the data directory. */
 const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
 
-/** The log of the last recovery, with all that `restore_command` printed. */
+/** Returns the path of the last recovery's log, which includes all output of `restore_command`. */
 export function recoveryLogOf(workDirectory: string): string {
   return join(workDirectory, "restore.log");
 }
 
-/** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled, or its subscriptions cannot be paused. */
+/**
+ * Recovers the copy, and retries after the failures that have a known remedy. `recovery-log.ts` extracts from
+ * the returned log how far recovery got, or why it failed.
+ * @throws {Error} if the recovery is cancelled, or if the copy's subscriptions cannot be paused.
+ */
 export async function recoverBackup(
   recovery: BackupRecovery,
 ): Promise<{ readonly isRecovered: boolean; readonly log: string; readonly unusable: readonly Unusable[] }> {
   const logFile = recoveryLogOf(recovery.workDirectory);
   rmSync(logFile, { force: true });
   let log = "";
-  // Each further server continues from the last restartpoint.
+  // Each further attempt continues from the last restartpoint.
   for (let attempt: BackupRecovery | null = recovery; attempt !== null; ) {
     const unusable = await runServer(attempt);
     const before = log.length;
@@ -74,16 +87,18 @@ export async function recoverBackup(
   return { isRecovered: false, log, unusable: [] };
 }
 
-/** What gets past the failure in this log. Null: nothing does. */
+/** Returns the options for another attempt that avoids the failure in `log`, or null if no retry can help. */
 async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupRecovery | null> {
   const { binDirectory, dataDirectory, restoreCommand, target } = failed;
   if (log.includes("FATAL:  maximum number of prepared transactions reached")) {
-    // Replay has noted the primary's value of that time. The other limits are compared only with `hot_standby`.
+    // Replay has written the primary's value at that time into the control file. PostgreSQL checks the other
+    // limits only with `hot_standby`.
     const control = await controlOf({ binDirectory }, dataDirectory);
     const preparedMax = control.limits.max_prepared_transactions;
     return preparedMax > failed.preparedMax ? { ...failed, preparedMax } : null;
   }
-  // Only replay shows where a primary's backup ends, and the time may lie after that.
+  // `stopLsn` lies before the end of the backup, which only replay reveals for a backup of a primary. The
+  // target time may still lie after that end, so the time is tried instead.
   if (failed.stopLsn !== undefined && log.includes("stop point is before consistent recovery point"))
     return { ...failed, stopLsn: undefined };
   if (!failed.acceptsShorter) return null;
@@ -91,27 +106,34 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
     return target?.kind === "latest"
       ? null
       : { ...failed, stopLsn: undefined, target: { kind: "latest", value: "" } };
-  // `guacamole wal fetch` fails a recovery if it cannot read the archive. Here that may be the end.
+  // `guacamole wal fetch` aborts a recovery if it cannot read the archive. A shorter result is accepted in
+  // this case, so the retry treats that failure as the end of the WAL.
   const ending = " || exit 1";
   if (/FATAL: {2}could not restore file .* exit code/.test(log) && restoreCommand?.endsWith(ending) === false)
     return { ...failed, restoreCommand: `(${restoreCommand}\n)${ending}` };
   const wrong = wrongSizeIn(log);
   if (wrong === null || restoreCommand === null) return null;
-  // Filled with zeros, the file is replayed up to its last whole record.
+  // If the short segment is padded with zeros, PostgreSQL replays it up to its last complete record.
   const fill = ` && case %f in *.history) ;; *) truncate -c -s ${wrong.segmentBytes} %p;; esac`;
   return restoreCommand.endsWith(fill) ? null : { ...failed, restoreCommand: `(${restoreCommand}\n)${fill}` };
 }
 
-/** @returns null unless it was promoted, and has stopped cleanly. */
+/**
+ * Runs one attempt of the recovery.
+ * @returns the unusable objects in the recovered data, or null if the server was not promoted or did not shut
+ * down cleanly.
+ */
 async function runServer(recovery: BackupRecovery): Promise<readonly Unusable[] | null> {
   const { dataDirectory, workDirectory, clock, signal } = recovery;
   for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
-  // Somebody may have made it as root.
+  // Somebody may have created `recovery.signal` as root, so the file is replaced and not overwritten.
   rmSync(recoverySignal, { force: true });
   writeFileSync(recoverySignal, "");
   if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
-  // WAL names a tablespace by its path, where files may outlive their data directory. Without the link to it, recovery ends before it writes there.
+  // The WAL record of `CREATE TABLESPACE` names an absolute path, where files may remain even after their
+  // data directory is gone. With a read-only `pg_tblspc`, PostgreSQL cannot create the link, and recovery
+  // fails before it writes to that path.
   const links = join(dataDirectory, "pg_tblspc");
   if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
   try {
@@ -128,10 +150,14 @@ async function runServer(recovery: BackupRecovery): Promise<readonly Unusable[] 
   }
 }
 
-/** What a server on a copy is started with. */
+/** The options for starting an isolated server on a copy of a backup. */
 export type SealedServer = Omit<BackupRecovery, "mayLinkTablespaces" | "acceptsShorter">;
 
-/** @param own its rule for connections, its log, and what differs from a recovery. */
+/**
+ * Starts an isolated server on a copy of a backup.
+ * @param overrides the server's `pg_hba.conf` rule, its log file, and the settings that differ from those of
+ * a recovery.
+ */
 export function startSealed(
   sealed: SealedServer,
   own: Partial<Pick<ScratchServerOptions, "hba" | "logFile" | "settings">>,
@@ -145,7 +171,7 @@ export function startSealed(
   });
 }
 
-/** What a recovery has beyond any scratch server. */
+/** Returns the settings that a recovering server has in addition to those of every scratch server. */
 export function recoverySettings({
   target,
   timeline,
@@ -159,7 +185,8 @@ export function recoverySettings({
     datestyle: "ISO",
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
-    // Nothing is archived here, and a checkpoint would remove the new timeline's first segment before a member has archived it.
+    // This server archives nothing. Without this setting, a checkpoint would remove the new timeline's first
+    // segment before a member has archived it.
     wal_keep_size: "128MB",
     ...(stopLsn === undefined
       ? target !== null && targetSettings(target, timeline)
@@ -179,24 +206,32 @@ function targetSettings({ kind, value }: RestoreTarget, timeline: string): Reado
     recovery_target_timeline: timeline,
     recovery_target_inclusive: "on",
     ...Object.fromEntries(targets.filter((name) => name !== wanted).map((name) => [name, ""])),
-    // Last: PostgreSQL refuses to unset a target while another is set.
+    // The chosen target comes last, because PostgreSQL refuses to unset one target parameter while another is
+    // set.
     ...(wanted === null ? {} : { [wanted]: kind === "time" ? withOffset(value) : value }),
   };
 }
 
-/** When it starts, PostgreSQL knows no names of zones yet. */
+/**
+ * Replaces a UTC zone name with a numeric offset, because PostgreSQL does not know time zone names yet when
+ * it reads the target at startup.
+ */
 function withOffset(time: string): string {
   return time.replace(/ ?(?:Z|UTC|GMT)$/i, "+00");
 }
 
-/** The command may have a key in it, so it is no argument. */
+/**
+ * Returns the text of the server's configuration file. `restore_command` goes into this file and not onto the
+ * command line, because it may contain a secret key.
+ */
 function renderSettings(recovery: SealedServer): string {
   const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
   const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
   const [, configured = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(members) ?? [];
   const baseFileIn = (directory: string) => quoteSetting(`${directory}/postgresql.conf`);
   return [
-    // Data that was restored by hand has taken its base file along.
+    // If the data was restored by hand, its `postgresql.conf` has moved to the copy's directory with it, so
+    // the include is redirected.
     isBesideData
       ? members
       : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
@@ -205,7 +240,10 @@ function renderSettings(recovery: SealedServer): string {
   ].join("\n");
 }
 
-/** With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names. */
+/**
+ * With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration
+ * names.
+ */
 export function withAbsolutePath(command: string, dataDirectory: string): string {
   const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
   return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));

@@ -1,7 +1,7 @@
-/** Reads the log of the server that recovers a backup. Its messages are English, and its times UTC. */
+/** Parses the log of the server that recovers a backup. That server logs in English, with times in UTC. */
 import type { RecoveryResult } from "../../cluster/backup/restore-result.ts";
 
-/** Begins each line of PostgreSQL's own. All others are from `restore_command`. */
+/** The prefix of each line that PostgreSQL itself logs. Other lines are the output of `restore_command`. */
 export const LOG_LINE_PREFIX = "%m postgres ";
 const OWN_LINE = /^(?:\d{4}-\d{2}-\d{2} \S+ \S+ (?:postgres |\[\d+\] )|\t)/;
 const TIME = String.raw`(\d{4}-\d{2}-\d{2}) (\d{2}:\d{2}:\d{2}(?:\.\d+)?)\+00`;
@@ -14,7 +14,7 @@ type Logged = Pick<
   "endWal" | "highestWal" | "lastCommitMs" | "nextCommitMs" | "hasReachedTarget"
 >;
 
-/** How far recovery got. */
+/** Returns how far recovery got, according to its log. */
 export function resultIn(log: string): Logged {
   const restored = restoredIn(log);
   return {
@@ -26,7 +26,7 @@ export function resultIn(log: string): Logged {
   };
 }
 
-/** The WAL files that came from the archive, in their order. */
+/** Returns the WAL files that were restored from the archive, in the order of the log. */
 export function restoredIn(log: string): readonly string[] {
   return [...log.matchAll(/LOG: {2}restored log file "([0-9A-F]{24})"/g)].map(([, wal = ""]) => wal);
 }
@@ -36,13 +36,16 @@ function timeAfter(log: string, words: string): number | null {
   return day === undefined ? null : Date.parse(`${day}T${time}Z`);
 }
 
-/** Where recovery ended, in PostgreSQL's words. */
+/** Returns PostgreSQL's messages about where recovery ended. */
 export function reachedIn(log: string): string {
   const said = [...log.matchAll(/LOG: {2}(recovery stopping .*|last completed transaction was .*)/g)];
   return [...new Set(said.map(([, words = ""]) => words))].join("; ") || "the end of the archived WAL";
 }
 
-/** The first file from the archive that had not the size of a segment. Null: there was none. */
+/**
+ * Describes the first file from the archive that did not have the size of a segment. Returns null if there
+ * was no such file.
+ */
 export function wrongSizeIn(log: string): { readonly why: string; readonly segmentBytes: number } | null {
   const [, wal, bytes, wanted] =
     /FATAL: {2}archive file "(\w+)" has wrong size: (\d+) instead of (\d+)/.exec(log) ?? [];
@@ -53,10 +56,10 @@ export function wrongSizeIn(log: string): { readonly why: string; readonly segme
   };
 }
 
-/** How the reason begins where recovery has stopped before `CREATE TABLESPACE`. */
+/** The start of the failure message for a recovery that stopped at a `CREATE TABLESPACE`. */
 export const LATER_TABLESPACE = "a tablespace was created after the backup";
 
-/** Why the server ended. It has no words of `restore_command`. */
+/** Returns why the recovering server exited. The text contains no output of `restore_command`. */
 export function failureIn(log: string, tablespaceAdvice: string): string {
   const fatal = [...log.matchAll(/ (?:FATAL|PANIC): {2}(.*)/g)].filter(({ index }) =>
     OWN_LINE.test(log.slice(log.lastIndexOf("\n", index) + 1, index + 1)),
@@ -73,10 +76,14 @@ export function failureIn(log: string, tablespaceAdvice: string): string {
   return why;
 }
 
-/** The last lines that `restore_command` printed. They may contain a key. Null: there are none. */
+/**
+ * Returns the last lines that `restore_command` printed, or null if it printed nothing. The lines may contain
+ * a secret key.
+ */
 export function commandOutputIn(log: string): string | null {
   const lines = log.split("\n").filter((line) => line.trim() !== "" && !OWN_LINE.test(line));
-  // PostgreSQL asks for histories that do not exist, to find a free number.
+  // Errors about history files are normal, because PostgreSQL requests nonexistent ones to find a free
+  // timeline number.
   const telling = lines.filter((line) => !line.includes(".history"));
   const last = [...new Set((telling.length > 0 ? telling : lines).toReversed())].slice(0, OUTPUT_LINES);
   return last.length === 0
@@ -84,7 +91,7 @@ export function commandOutputIn(log: string): string | null {
     : last.reduceRight((all, line) => `${all}${line.slice(0, OUTPUT_LINE_MAX)}\n`, "");
 }
 
-/** What a server that still runs is doing, by the end of its log. */
+/** Describes what the recovering server is doing, from the end of its log. */
 export function progressIn(log: string): string {
   if (log.includes("LOG:  redo done at")) return "writing the recovered data to disk";
   const wal = restoredIn(log).at(-1);

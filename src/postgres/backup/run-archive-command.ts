@@ -3,19 +3,19 @@ import { runWalCommand } from "./fetch-from-archive.ts";
 
 export interface ArchiveRun {
   readonly dataDirectory: string;
-  /** As in PostgreSQL's `archive_command`. */
+  /** The command, in the syntax of PostgreSQL's `archive_command`. */
   readonly archiveCommand: string;
   /** The name of a file in `pg_wal`. */
   readonly wal: string;
-  /** Where that file is instead, in the data directory. */
+  /** The file's path relative to the data directory, if the file is not directly in `pg_wal`. */
   readonly path?: string;
-  /** PostgreSQL's log. What the command says may have its key in it, so it goes nowhere else. */
+  /** PostgreSQL's log file. The command's output may contain a secret key, so it is written nowhere else. */
   readonly logFile: string;
-  /** As in `ArchiveFetch`. */
+  /** The abort signal of the job that runs the command. If absent, the command gets a short deadline. */
   readonly signal?: AbortSignal;
 }
 
-/** Runs `archive_command` as PostgreSQL does. @returns why it failed; null: the archive has the file. */
+/** Runs `archive_command` as PostgreSQL does. @returns why the command failed, or null if it succeeded. */
 export async function runArchiveCommand(run: ArchiveRun): Promise<string | null> {
   const { archiveCommand, wal, path = `pg_wal/${wal}`, logFile } = run;
   const ran = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path });

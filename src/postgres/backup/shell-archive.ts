@@ -1,11 +1,20 @@
-/** `guacamole wal` for a host that has the executable no more. A torn file is refused here, and not replaced. */
+/**
+ * A shell replacement for `guacamole wal`, for a host on which the guacamole executable is missing. Unlike
+ * `guacamole wal`, it refuses to archive over a torn file instead of replacing it.
+ */
 import { INCOMING } from "./directory-archive.ts";
 
-/** One line. Its words stand between double quotes, and `$d` is the directory. */
+/**
+ * Returns one line of shell code that archives a file. Both arguments are inserted between double quotes, and
+ * `$d` must hold the archive directory.
+ */
 const archiving = (file: string, name: string) =>
   `t="$d/${INCOMING}/${name}-$$"; test -e "$d/${name}" || { cp "${file}" "$t" && sync "$t" && mv -n "$t" "$d/${name}"; rm -f "$t"; }; cmp -s "${file}" "$d/${name}" && sync "$d/${name}" "$d" || exit 1`;
 
-/** @param directory as a word of the shell, with PostgreSQL's placeholders escaped. */
+/**
+ * Returns an `archive_command` and a `restore_command` that need only the shell.
+ * @param directory the archive directory, quoted for the shell and with PostgreSQL's placeholders escaped.
+ */
 export function shellCommands(directory: string) {
   return {
     archive_command: `d=${directory}; ${archiving("%p", "%f")}`,
@@ -13,7 +22,11 @@ export function shellCommands(directory: string) {
   };
 }
 
-/** Only a standby fetches with it, and asks again. For a restore a failed `cp` would be the end of the archive. */
+/**
+ * The script that PostgreSQL runs in place of a missing guacamole executable. It fetches files only for a
+ * standby, which asks again after a failure. A restore would mistake a failed `cp` for the end of the
+ * archive.
+ */
 export const SHELL_PROGRAM = `#!/bin/sh
 # Written by guacamole. PostgreSQL runs this while the executable is missing.
 case "$1 $2 $#" in

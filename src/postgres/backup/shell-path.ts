@@ -1,6 +1,12 @@
-/** Puts a path into an operator's shell command. The placeholder may stand in quotes of either kind, or in none. */
+/**
+ * Substitutes a path for `%p` in an operator's shell command. The placeholder may be in single quotes, in
+ * double quotes, or unquoted.
+ */
 
-/** @param isMeant whether the `%p` at this offset is replaced. */
+/**
+ * Replaces `%p` with the path, quoted as its position in the command requires.
+ * @param isMeant returns whether the `%p` at an offset is replaced.
+ */
 export function withPath(
   command: string,
   path: string,
@@ -18,7 +24,7 @@ export function withPath(
 }
 
 function quoted(path: string, quote: string): string {
-  // Also right in a command within the command, as after `sh -c` or `ssh`.
+  // A plain path is left unquoted, which is also correct inside a nested command, as after `sh -c` or `ssh`.
   if (/^[\w./%-]+$/.test(path)) return path;
   if (quote === '"') return path.replace(/["$`\\]/g, "\\$&");
   const inside = path.replaceAll("'", "'\\''");

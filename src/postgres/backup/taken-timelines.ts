@@ -1,6 +1,9 @@
 /**
- * PostgreSQL numbers a new timeline by the first history file that it does not find, and looks for the latest one in the same way. A
- * placeholder, which names no parent, holds a number that another server may have taken, and PostgreSQL counts past it.
+ * Keeps a promotion from choosing a timeline number that another server may have used.
+ *
+ * PostgreSQL gives a new timeline the first number for which it finds no history file, and searches for the
+ * latest timeline in the same way. A placeholder is a history file that names no parent. It reserves a
+ * number, and PostgreSQL's search continues past it.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -11,10 +14,16 @@ import { touchDataFile, writeDataFile } from "../data-files.ts";
 import type { History } from "../wal/recovery-pages.ts";
 import { isPlaceholder, newestHistory, PLACEHOLDER, parseTimelineHistory } from "../wal/timeline-history.ts";
 
-/** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
+/**
+ * How many consecutive timeline numbers a search of the archive allows to be missing. A restore may skip
+ * numbers, and PostgreSQL's own search stops at the first missing one.
+ */
 export const NUMBERS_SKIPPED_MAX = 10;
 
-/** The next timeline of this data gets a number above `upTo`. The files are empty, so a full disk holds up no promotion. */
+/**
+ * Creates placeholders, so that the next timeline of this data directory gets a number above `upTo`. The
+ * files are empty, so a full disk cannot block a promotion.
+ */
 export function holdTimelines(dataDirectory: string, after: TimelineId, upTo: TimelineId): void {
   for (let timeline = after + 1; timeline <= upTo; timeline += 1) {
     const file = historyPath(dataDirectory, timeline);
@@ -22,7 +31,10 @@ export function holdTimelines(dataDirectory: string, after: TimelineId, upTo: Ti
   }
 }
 
-/** Removes the placeholders above a timeline. A server that starts would take the last of them for the timeline to follow. */
+/**
+ * Removes the placeholders above the timeline `after`. A starting server would take the last placeholder for
+ * the timeline to follow.
+ */
 export function releaseTimelines(dataDirectory: string, after: TimelineId): void {
   const walDirectory = join(dataDirectory, "pg_wal");
   for (const name of readdirSync(walDirectory)) {
@@ -31,15 +43,19 @@ export function releaseTimelines(dataDirectory: string, after: TimelineId): void
   }
 }
 
-/** Before a history file is archived: some commands refuse an empty one. */
+/**
+ * Writes a comment into an empty or missing placeholder. Call it before a history file is archived, because
+ * some archive commands refuse an empty file.
+ */
 export function fillPlaceholder(file: string): void {
   if (!existsSync(file) || readFileSync(file).length === 0) writeDataFile(file, PLACEHOLDER);
 }
 
 /**
- * Lets a recovery count past the numbers that its archive lacks, up to the newest timeline there. Its own gets a number above that.
+ * Creates placeholders for the timeline numbers that the archive lacks, up to the archive's newest timeline.
+ * A recovery then finds that newest timeline, and gives its new timeline a higher number.
  *
- * @param hasTimeline whether the archive has a history of that number which is no placeholder.
+ * @param hasTimeline returns whether the archive has a history file of that number that is not a placeholder.
  */
 export async function bridgeTimelines(
   dataDirectory: string,
@@ -58,13 +74,15 @@ export async function bridgeTimelines(
 }
 
 /**
- * A clone gets only the newest history file, but a standby that follows it asks for every number after its own. So the earlier ones are
- * written: an ancestor's is the beginning of the newest, and the other numbers get placeholders.
+ * Writes the history files that precede the newest one. A clone receives only the newest history file, but a
+ * standby that streams from the clone requests every number after its own timeline. An ancestor's history
+ * file is a prefix of the newest file, and the other numbers get placeholders.
  */
 export function completeHistories(dataDirectory: string): void {
   const newest = newestHistory(dataDirectory);
   if (newest === null) return;
-  // The name of a restore point in it may have any encoding.
+  // The file is read as latin1 to preserve its bytes, because the name of a restore point in it may have any
+  // encoding.
   const lines = readFileSync(historyPath(dataDirectory, newest), "latin1").split("\n");
   const numbers = lines.map((line) => parseTimelineHistory(line)[0]?.timeline);
   const first = numbers.find((each) => each !== undefined) ?? newest;
@@ -72,12 +90,16 @@ export function completeHistories(dataDirectory: string): void {
     const [file, at] = [historyPath(dataDirectory, timeline), numbers.indexOf(timeline as TimelineId)];
     if (existsSync(file) && (at < 0 || !isPlaceholder(file))) continue;
     if (at < 0) touchDataFile(file);
-    // PostgreSQL puts a line break between its parent's file and its own line, so these are the bytes that the archive has.
+    // PostgreSQL puts a line break between the contents of the parent's file and the new line, so this prefix
+    // is byte for byte the file in the archive.
     else writeDataFile(file, (write) => write(Buffer.from(lines.slice(0, at).join("\n"), "latin1")));
   }
 }
 
-/** Writes the history of a timeline again that has vanished, in the words of PostgreSQL's promotion, and then the earlier ones. */
+/**
+ * Recreates a timeline's history file that has vanished, with the text that PostgreSQL writes at a promotion.
+ * Then writes the earlier history files.
+ */
 export function writeHistories(dataDirectory: string, { timeline, ancestors }: History): void {
   const file = historyPath(dataDirectory, timeline);
   const lines = ancestors.map(

@@ -1,17 +1,23 @@
-/** What recovered data has in its catalog, and cannot give to anybody. */
+/** Finds the databases, tablespaces and prepared transactions that make a part of recovered data unusable. */
 import { saidOf } from "../parameters/try-config.ts";
 import { ALONE } from "../replication/pause-subscriptions.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 
 export interface Unusable {
-  /** `invalid`: a database that is half dropped. `database`, `tablespace`: it lacks its directory. `prepared`: it locks a table. */
+  /**
+   * `invalid` is a half-dropped database. `database` and `tablespace` are objects whose directory is missing.
+   * `prepared` is a prepared transaction that holds an exclusive lock on a table.
+   */
   readonly kind: "invalid" | "database" | "tablespace" | "prepared";
   readonly name: string;
-  /** The transaction that has deleted its row, and has not committed. 0: none. */
+  /** The uncommitted transaction that has deleted the object's catalog row, or 0 if there is none. */
   readonly xid: number;
 }
 
-/** On one line, for a single-user server. Names are in hexadecimal, since that server prints them as they are. */
+/**
+ * The query is joined into one line for a single-user server. It returns names in hexadecimal, because that
+ * server prints them without escaping.
+ */
 const QUERY = `
   WITH places AS (
     SELECT space.oid, spcname, space.xmax, CASE spcname WHEN 'pg_default' THEN 'base' WHEN 'pg_global' THEN 'global'
@@ -31,7 +37,11 @@ const QUERY = `
   " ",
 );
 
-/** After a server has ended its recovery, and was shut down. @throws {Error} if the catalog cannot be read. */
+/**
+ * Lists the unusable objects with a single-user server. Call it after the server has finished its recovery
+ * and has been shut down.
+ * @throws {Error} if the catalog cannot be read.
+ */
 export async function unusableIn({ scratch }: ScratchServer): Promise<readonly Unusable[]> {
   const asked = await runScratch({ ...scratch, settings: { ...scratch.settings, ...ALONE } }, QUERY);
   if (!asked.ok)
@@ -43,7 +53,7 @@ export async function unusableIn({ scratch }: ScratchServer): Promise<readonly U
   }));
 }
 
-/** As a clause. */
+/** Describes the object's problem as a clause for use in a message. */
 export function describeUnusable({ kind, name }: Unusable): string {
   const quoted = JSON.stringify(name);
   if (kind === "invalid") return `database ${quoted} is half dropped, and cannot be used`;

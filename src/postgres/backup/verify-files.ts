@@ -1,4 +1,6 @@
-/** Compares the files of a copy with the manifest of `pg_basebackup`, before recovery changes them. */
+/**
+ * Compares the files of a copied backup with the manifest from `pg_basebackup`, before recovery changes them.
+ */
 import { join } from "node:path";
 import { type ProgramOptions, runProgram } from "../../system/program.ts";
 
@@ -6,11 +8,14 @@ export interface Verification extends Pick<ProgramOptions, "isBackground" | "onS
   readonly signal: AbortSignal;
   readonly binDirectory: string;
   readonly copy: string;
-  /** For `pg_verifybackup`. */
+  /** Command-line options for `pg_verifybackup`. */
   readonly options: readonly string[];
-  /** Added files do not count, nor do configuration, logs and whatever else an operator may edit. */
+  /**
+   * If set, added files are ignored, and so are changes to configuration files, logs and other files that an
+   * operator may edit.
+   */
   readonly isDataOnly?: true;
-  /** Gets each error about data, also those beyond the first few. */
+  /** Called with each error about a data file, including the errors that the result has no space for. */
   readonly onDataError?: (words: string) => void;
 }
 
@@ -18,14 +23,19 @@ const TOLD_MAX = 3;
 const DATA =
   /^(?:base|global|pg_(?:tblspc|xact|multixact|commit_ts|twophase)|pg_logical\/replorigin_checkpoint|PG_VERSION|backup_label|backup_manifest)(?:\/|$)/;
 
-/** @returns the first differences, as a clause. Null: there is none. @throws {Error} if the program has not got to a verdict. */
+/**
+ * Runs `pg_verifybackup` on the copy.
+ * @returns the first few differences as a clause, or null if there are none.
+ * @throws {Error} if the program was cancelled, or failed without reporting a difference.
+ */
 export async function verifyFiles(verification: Verification): Promise<string | null> {
   const { binDirectory, copy, options, isDataOnly, onErrorLine, onDataError, ...run } = verification;
   const found = new Set<string>();
   let hasPassedOver = false;
   const done = await runProgram({
     ...run,
-    // It hands the path to a shell, so that is none with a name in it.
+    // `pg_verifybackup` passes the backup's path to a shell, so it is given "." and not a path that contains
+    // arbitrary names.
     command: [join(binDirectory, "pg_verifybackup"), ...options, "."],
     directory: copy,
     onErrorLine(line) {
@@ -45,7 +55,10 @@ export async function verifyFiles(verification: Verification): Promise<string | 
   throw new Error(done.error.message);
 }
 
-/** An error that names no file is about the manifest, as is one that says so. */
+/**
+ * Checks whether an error of `pg_verifybackup` concerns the data or the manifest. An error that names no file
+ * concerns the manifest, and so does an error about an unparsable, invalid or duplicate entry.
+ */
 function isAboutData(words: string): boolean {
   const file = /(?:^|(?:file|directory) )"(?:\.\/)?([^"]*)"/.exec(words)?.[1];
   return (

@@ -1,4 +1,7 @@
-/** Old WAL in the directory into which `archive_command` copies. As for `pg_archivecleanup`, the position in a file's name counts. */
+/**
+ * Lists and removes old WAL in the directory into which `archive_command` copies. As with
+ * `pg_archivecleanup`, a file's age is the WAL position in its name.
+ */
 
 import { readdir, rm } from "node:fs/promises";
 import { endianness } from "node:os";
@@ -9,7 +12,7 @@ import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { askProgram } from "../../system/program.ts";
 
-/** The program that unpacks each ending. */
+/** The decompression program for each file extension. */
 const UNPACKERS: Readonly<Record<string, string>> = {
   ".gz": "gzip",
   ".zst": "zstd",
@@ -17,14 +20,25 @@ const UNPACKERS: Readonly<Record<string, string>> = {
   ".xz": "xz",
   ".bz2": "bzip2",
 };
-/** Segments, whole or partial, the notes of backups, and what `guacamole wal archive` has set aside. History files are small, and every recovery reads them. */
+/**
+ * Matches the files that may be removed: complete and partial segments, `.backup` history files, and the torn
+ * files that `guacamole wal archive` has set aside. Timeline history files stay, because they are small and
+ * every recovery reads them.
+ */
 const NAME = /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2|incomplete))?$/;
 const SEGMENT_CHARACTERS = 24;
-/** In XLogLongPageHeaderData, with which a segment begins. */
+/**
+ * The byte offset of the system identifier in XLogLongPageHeaderData, the header at the start of each WAL
+ * segment.
+ */
 const SYSTEM_AT = 24;
 const HEAD_BYTES = SYSTEM_AT + 8;
 
-/** The names by which `restore_command` is asked for the whole segments and the histories there. @throws {Error} if it cannot be read. */
+/**
+ * Lists the complete segments and the timeline history files in the directory, under the names by which
+ * `restore_command` is asked for them.
+ * @throws {Error} if the directory cannot be read.
+ */
 export async function archivedIn(path: string): Promise<readonly string[]> {
   return (await readdir(path))
     .map((name) => (extname(name) in UNPACKERS ? name.slice(0, -extname(name).length) : name))
@@ -40,12 +54,18 @@ export class WalDirectory {
     this.#systemIdentifier = systemIdentifier;
   }
 
-  /** @throws {Error} if this may not be the cluster's archive. */
+  /**
+   * Checks whether the directory has WAL of this cluster before the cut.
+   * @throws {Error} if the directory may not be this cluster's archive.
+   */
   async hasOld(cut: WalCut): Promise<boolean> {
     return (await this.#old(cut).next()).done !== true;
   }
 
-  /** Oldest first, so that an interruption leaves no gap. @throws {Error} as `hasOld`, or if a file stays. */
+  /**
+   * Removes this cluster's WAL before the cut, oldest first, so that an interruption leaves no gap.
+   * @throws {Error} if the directory may not be this cluster's archive, or if a file cannot be removed.
+   */
   async removeOld(cut: WalCut, signal: AbortSignal): Promise<void> {
     for await (const name of this.#old(cut)) {
       signal.throwIfAborted();
@@ -68,7 +88,8 @@ export class WalDirectory {
       const segments = files.filter((name) => !isNote(name));
       const ours: string[] = [];
       for (const name of segments) if (await this.#isOurs(name)) ours.push(name);
-      // A note does not name its cluster, so it goes with its segment.
+      // A `.backup` or `.incomplete` file is not checked for a system identifier, so it is removed only
+      // together with its segment.
       if (ours.length > 0 && ours.length === segments.length) yield* files.filter(isNote);
       yield* ours;
     }
@@ -85,7 +106,10 @@ export class WalDirectory {
   }
 }
 
-/** Shorter, or null, if the file cannot be unpacked. */
+/**
+ * Returns the first bytes of a compressed file. If the file cannot be decompressed, the result is shorter
+ * than `HEAD_BYTES`, or null.
+ */
 async function unpackedHead(unpacker: string, path: string): Promise<Buffer | null> {
   const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEAD_BYTES}`;
   const ran = await askProgram(["/bin/sh", "-c", script, "sh", unpacker, path]);

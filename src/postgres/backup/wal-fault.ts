@@ -1,4 +1,7 @@
-/** Finds the file of the archive at which a recovery has ended before its target. PostgreSQL says only that the WAL has ended. */
+/**
+ * Finds the archive file at which a recovery ended before its target. PostgreSQL itself reports only that the
+ * WAL has ended.
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
@@ -6,18 +9,25 @@ import type { Lineage } from "../../cluster/state.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 import { restoredIn } from "./recovery-log.ts";
 
+/** The file at which recovery ended. `isReturned` is whether `restore_command` returned that file. */
 export type WalFault =
   | { readonly file: string; readonly isReturned: false }
-  /** `words` are PostgreSQL's. `isCut`: the file came with the wrong size, which a broken transfer explains, too. */
+  /**
+   * `words` is PostgreSQL's error message. `isCut` means that the file arrived with the wrong size, which an
+   * interrupted transfer can also cause.
+   */
   | { readonly file: string; readonly isReturned: true; readonly words: string; readonly isCut?: true };
 
 const ENDED =
   /(?:FATAL|PANIC): {2}(?:recovery ended before configured|WAL ends before|could not locate (?:required|a valid) checkpoint)/;
-/** The errors of `xlogreader.c`. */
+/** Matches the errors of `xlogreader.c`. */
 const UNREADABLE =
   /postgres LOG: {2}((?:invalid (?:record|resource|magic|info|contrecord|block_id|compressed)|incorrect resource|record (?:with|length)|unexpected (?:pageaddr|timeline)|out-of-(?:sequence|order)|there is no contrecord|contrecord is|BKP|WAL file is from).*)/g;
 
-/** Null: recovery failed for another reason. @param startWal the file in which it began. */
+/**
+ * Returns the file at which the recovery in `log` ended, or null if recovery failed for another reason.
+ * @param startWal the WAL file in which recovery started.
+ */
 export function walFaultIn(
   log: string,
   startWal: string,
@@ -31,11 +41,15 @@ export function walFaultIn(
   if (cut !== undefined) return { file: cut, isReturned: true, words: size, isCut: true };
   if (!ENDED.test(log)) return null;
   const fetched = restoredIn(log);
-  // The checkpoint's file is fetched before all others, and again when replay gets there, which may fail.
+  // PostgreSQL fetches the file with the checkpoint record before all others, and again when replay reaches
+  // it. The second fetch may fail, so the first is not counted.
   const isAhead = (fetched[0] ?? "") > startWal && log.includes("LOG:  redo starts at");
   const restored = fetched.slice(isAhead ? 1 : 0);
   const startOf = (wal: string | undefined) => parseWalSegment(wal ?? "", segmentBytes)?.startLsn ?? null;
-  /** A timeline's first file begins with its parent's WAL. */
+  /**
+   * The segment in which a timeline starts has the new timeline's name, although it begins with the parent's
+   * WAL.
+   */
   const fileAt = (lsn: number) => {
     const end = lsn - (lsn % segmentBytes) + segmentBytes;
     const parent = history?.ancestors.find(({ endLsn }) => endLsn >= end);
@@ -51,14 +65,15 @@ export function walFaultIn(
     const file = fileAt(
       startOf(/[0-9A-F]{24}/.exec(words)?.[0]) ?? lsnIn(words) ?? last ?? startOf(startWal) ?? 0,
     );
-    // Without the archive's file PostgreSQL reads the backup's own, or that of the timeline before, which end early.
+    // If the archive did not return the file, PostgreSQL has read the backup's copy of it or the previous
+    // timeline's file instead, both of which end early.
     return restored.includes(file) ? { file, isReturned: true, words } : { file, isReturned: false };
   }
   if (last === null && replayed === null) return { file: startWal, isReturned: false };
   return { file: fileAt(Math.max(last ?? 0, replayed ?? 0) + segmentBytes), isReturned: false };
 }
 
-/** The last position that follows "at" or "by". */
+/** Returns the last LSN in the message that follows "at" or "by". */
 function lsnIn(words = ""): Lsn | null {
   const lsn = parseLsn([...words.matchAll(/ (?:at|by) ([0-9A-F]+\/[0-9A-F]+)/g)].at(-1)?.[1] ?? "");
   return lsn.ok ? lsn.value : null;

@@ -1,3 +1,8 @@
+/**
+ * Reads the *trace* of a data directory: its checkpoint, timelines, marker file and newest WAL. The
+ * supervisor compares traces to notice when other data has replaced the member's
+ * (`cluster/failover/noted-data.ts`).
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -11,38 +16,54 @@ import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
 import type { WalForm } from "../wal/wal-segments.ts";
 import { hasResetSentinel } from "./reset-sentinel.ts";
 
-/** Of a server that accepts writes, or ended while it did. A crashed one that starts as a standby has another state soon. */
+/**
+ * The states in the control file of a server that accepts writes, or that stopped while it did. After a
+ * crashed primary starts as a standby, its state soon changes to another one.
+ */
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
 
+/** The result of reading a data directory's trace. */
 export interface ReadTrace {
   readonly found: FoundData;
-  /** The newest page of the WAL that will not change, with its file. Null: there is none. */
+  /**
+   * The newest WAL page that is complete and will not change, with its file. Null if there is no such page.
+   */
   readonly newest: { readonly page: WalPage; readonly file: string } | null;
-  /** Nothing is added to the WAL without a change of one of these. */
+  /**
+   * The paths of `pg_wal` and of the segments that are written next. No WAL can be added without a change to
+   * one of them.
+   */
   readonly growing: readonly string[];
   readonly form: WalForm;
-  /** As in `ControlData`. */
+  /** True if the control file has `wal_level = minimal`, as it does after `pg_resetwal`. */
   readonly isMinimal: boolean;
 }
 
 /**
- * The bytes of a control file from which a trace is made: system, versions, state, and the checkpoint with its redo position and timeline.
- * A standby also writes the file whenever its minimum recovery point moves, and a timeline that is new there has a history file.
+ * Returns the bytes of the control file on which a trace depends: the system identifier, the versions, the
+ * state, and the checkpoint with its redo position and timeline.
+ *
+ * The minimum recovery point is left out, because a standby rewrites the file whenever that point moves. If
+ * the point moves to a new timeline, the new history file shows that.
  */
 export function checkpointKey(dataDirectory: string): string {
   const control = controlBytes(dataDirectory);
-  // Between the two ranges of ControlFileData stands the time of the last write.
+  // Bytes 20 to 32 of `ControlFileData` are skipped, because they hold the time of the last write.
   return control.toString("hex", 0, 20) + control.toString("hex", 32, 52);
 }
 
 /**
- * What a data directory is like now. Null: its control file or its WAL cannot be read.
+ * Reads the present trace of a data directory. Returns null if its control file cannot be read or its
+ * `pg_wal` is missing.
  *
- * PostgreSQL writes the control file before it removes `backup_label` or WAL. So what is read beside an unchanged one belongs together.
- * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
+ * The read is repeated if the control file changes meanwhile. PostgreSQL writes that file before it removes
+ * `backup_label` or WAL, so everything that is read beside an unchanged control file is consistent. Without
+ * this check, a clone that is starting could show its source's checkpoint, from which it goes back to the
+ * start of the backup, without the `backup_label` that explains it.
  *
- * @param noted whose WAL is looked for. Null: nothing was noted.
- * @throws errors of the file system: what cannot be read is no evidence.
+ * @param recorded the earlier record whose WAL page, tail and sentinel are searched for, or null if there is
+ * no record.
+ * @throws errors of the file system, because what cannot be read is no evidence.
  */
 export async function readDataTrace(
   binDirectory: string,
@@ -82,14 +103,17 @@ export async function readDataTrace(
     : readDataTrace(binDirectory, dataDirectory, noted);
 }
 
-/** As `server` in `FoundData`. */
+/**
+ * Returns the process id and the start time from `postmaster.pid`, or null if the file is missing or
+ * incomplete.
+ */
 function serverOf(dataDirectory: string): string | null {
   const text = unlessMissingSync(() => readFileSync(join(dataDirectory, "postmaster.pid"), "latin1"));
   const [pid, , startedAt] = text?.split("\n") ?? [];
   return startedAt === undefined ? null : `${pid} ${startedAt}`;
 }
 
-/** Empty: there is no control file. */
+/** Returns the contents of `pg_control`, or an empty buffer if the file does not exist. */
 function controlBytes(dataDirectory: string): Buffer {
   const file = join(dataDirectory, "global", "pg_control");
   return existsSync(file) ? readFileSync(file) : Buffer.alloc(0);

@@ -1,4 +1,7 @@
-/** Reads the archived forks of earlier rewinds (`archiveFork`): which transactions only this server had. */
+/**
+ * Reads the diverged WAL that earlier rewinds have saved (`archiveFork`), to list the transactions that only
+ * this server had.
+ */
 import { closeSync, existsSync, openSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -9,7 +12,7 @@ import { hasPageAt, parseWalSegment, segmentName } from "../wal/wal-segments.ts"
 
 const TRANSACTIONS_TOLD_MAX = 1_000;
 
-/** Newest first. */
+/** Lists each saved piece of diverged WAL with its transactions, newest first. */
 export async function listForks(forkedDirectory: string, binDirectory: string): Promise<readonly Fork[]> {
   if (!existsSync(forkedDirectory)) return [];
   const kept = readdirSync(forkedDirectory).flatMap((name) => {
@@ -31,17 +34,23 @@ export async function listForks(forkedDirectory: string, binDirectory: string): 
   return forks.sort((a, b) => b.keptAtMs - a.keptAtMs);
 }
 
-/** `2-0_3000148` is timeline 2, left at 0/3000148. Another one of that place ends with `.2`. Null: it is no archived fork. */
+/**
+ * Parses the name of a directory with diverged WAL. `2-0_3000148` means timeline 2, diverged at 0/3000148. A
+ * second directory for the same position ends with `.2`. Returns null for any other name.
+ */
 export function parseForkName(name: string): { readonly timeline: TimelineId; readonly forkLsn: Lsn } | null {
   const match = /^([0-9]{1,10})-([0-9A-F]{1,8})_([0-9A-F]{1,8})(?:\.\d+)?$/.exec(name);
   const lsn = parseLsn(`${match?.[2]}/${match?.[3]}`);
   return match === null || !lsn.ok ? null : { timeline: Number(match[1]) as TimelineId, forkLsn: lsn.value };
 }
 
-/** pg_waldump reports the end of the WAL as an error. */
+/** `pg_waldump` reports the end of the WAL as an error, with one of these messages. */
 const END_OF_WAL = /could not find file|error in WAL record|could not read from file/;
 const NO_RECORD = /could not find a valid record/;
-/** The message of guacamole's test commit (`WRITE_STATEMENTS`), which changes no data, and goes on while a primary is isolated. */
+/**
+ * Matches the logical message of guacamole's test write (`WRITE_STATEMENTS`). Test writes change no data, and
+ * continue while a primary is isolated, so their transactions are not listed.
+ */
 const TEST_WRITE =
   /^rmgr: LogicalMessage .*? tx: +(\d+), .*? desc: MESSAGE transactional, prefix "guacamole";/;
 
@@ -62,12 +71,13 @@ async function readTransactions(
           segmentBytes,
           forkLsn,
         );
-  // Zero stands for all that was there.
+  // An LSN of zero means that all WAL which the server had was saved, so no beginning can be missing.
   const hasBeginning = forkLsn === 0 || starts.some(({ lsn }) => lsn === forkLsn);
   let problem = hasBeginning
     ? null
     : `its WAL from ${formatLsn(forkLsn)} on was removed before it could be kept, so transactions may be missing here`;
-  // The first segment of a timeline begins with its parent's records.
+  // The first segment of a timeline begins with its parent's records. So the highest LSN that was read is
+  // tracked, to list no transaction twice.
   let readLsn = -1;
   const ownIds = new Set<number>();
   for (const start of starts) {
@@ -93,13 +103,16 @@ async function readTransactions(
       },
     });
     if (dumped.ok || END_OF_WAL.test(dumped.error.stderr)) continue;
-    // A timeline may end where the fork begins.
+    // A timeline may end exactly where the WAL diverges. So a run without any record is an error only if it
+    // is the only run.
     if (starts.length === 1 || !NO_RECORD.test(dumped.error.stderr)) problem ??= dumped.error.message;
   }
   return { transactions, transactionCount, problem };
 }
 
-/** A server keeps files ready for later WAL. */
+/**
+ * Checks whether the segment contains WAL. A server also keeps preallocated and recycled files for later WAL.
+ */
 function isWritten(directory: string, name: string, segmentBytes: number): boolean {
   const file = openSync(join(directory, name), "r");
   try {
@@ -109,12 +122,15 @@ function isWritten(directory: string, name: string, segmentBytes: number): boole
   }
 }
 
-/** Files of one timeline without a gap. */
+/** A sequence of WAL segments of one timeline without a gap. */
 interface Run extends Position {
   readonly endLsn: Lsn;
 }
 
-/** What can be read, in the order of writing. pg_waldump waits for seconds for each file that is missing, so it is told where they end. */
+/**
+ * Groups the segments into runs without gaps, in the order in which they were written. `pg_waldump` waits for
+ * seconds for each missing file, so it is given the end of each run.
+ */
 export function runsOf(names: readonly string[], segmentBytes: number, forkLsn: Lsn): readonly Run[] {
   const runs: Run[] = [];
   for (const name of names.toSorted()) {
@@ -131,7 +147,10 @@ export function runsOf(names: readonly string[], segmentBytes: number, forkLsn: 
 
 const KINDS = { COMMIT: "commit", COMMIT_PREPARED: "commit", PREPARE: "prepare" } as const;
 
-/** Reads a line of pg_waldump. Null: it commits nothing. */
+/**
+ * Parses a line of `pg_waldump`'s output. Returns null unless the line is the commit or the prepare of a
+ * transaction.
+ */
 export function parseTransaction(line: string): ForkTransaction | null {
   const match =
     /^rmgr: Transaction .*? tx: +(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+), .*desc: (COMMIT|COMMIT_PREPARED|PREPARE) (?:\d+: |gid [^:]*: )?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[^;]*?)(?:;|$)/.exec(

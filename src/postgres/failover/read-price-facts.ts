@@ -1,4 +1,7 @@
-/** Looks up the facts of a price. No query locks a table of users, and none waits for long. */
+/**
+ * Reads the facts on which the impact of a planned change depends: unlogged tables, sessions and replication
+ * slots. No query locks a user's table, and none waits for long.
+ */
 import postgres from "postgres";
 import { DeadlineExceeded } from "../../base/within.ts";
 import {
@@ -10,15 +13,25 @@ import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { OWN_NAME, queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 import { HAS_UNLOGGED } from "./unlogged-files.ts";
 
-/** A database whose catalog is locked must leave time for the others. */
+/**
+ * The lock timeout is short, so that a database whose catalog is locked leaves time for the other databases.
+ */
 const NO_WAIT = { lock_timeout: "50" };
 
-/** A session in each of some hundred databases would outlast the look. -2: its DROP DATABASE was interrupted. */
+/**
+ * Lists only the databases that have unlogged relations, because a session in each of several hundred
+ * databases would exceed the deadline. A `datconnlimit` of -2 means that the database's `DROP DATABASE` was
+ * interrupted.
+ */
 const DATABASES_QUERY = `
   SELECT coalesce(json_agg(datname ORDER BY datname), '[]') AS databases
   FROM pg_database AS db WHERE datallowconn AND datconnlimit <> -2 AND ${HAS_UNLOGGED}`;
 
-/** `pg_relation_size` would wait for a migration's lock, so the file is measured. A sequence always has a page. */
+/**
+ * Lists the unlogged tables and sequences of one database. It measures the file directly, because
+ * `pg_relation_size` would wait for a migration's lock. A sequence always has a page, so it always counts as
+ * filled.
+ */
 const TABLES_QUERY = `
   SELECT format('%I.%I.%I', current_database(), nspname, relname) AS name, "isFilled",
     (count(*) OVER ())::int AS count, (count(*) FILTER (WHERE "isFilled") OVER ())::int AS filled
@@ -37,7 +50,10 @@ interface TableRow {
   readonly filled: number;
 }
 
-/** One database after another, as many as the time allows. Rejects if the server cannot be asked at all. */
+/**
+ * Reads the unlogged tables of one database after another, for as many databases as the deadline allows.
+ * Rejects if the server cannot be queried at all.
+ */
 export async function readUnloggedTables(
   server: SuperuserServer,
   home: SuperuserHome,
@@ -55,7 +71,7 @@ export async function readUnloggedTables(
     try {
       read.push(await ask<TableRow>(database, TABLES_QUERY));
     } catch (error) {
-      // This database counts as unread.
+      // After an SQL error or a timeout, this database counts as unread.
       if (!(error instanceof postgres.PostgresError || error instanceof DeadlineExceeded)) throw error;
     }
   }
@@ -76,7 +92,10 @@ const USERS_QUERY = `
       FROM pg_replication_slots
       WHERE NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}')) AS slots`;
 
-/** Rejects if the server cannot be asked. */
+/**
+ * Counts the server's client sessions and lists its replication slots, without guacamole's own. Rejects if
+ * the server cannot be queried.
+ */
 export async function readServerUsers(
   server: SuperuserServer,
   home: SuperuserHome,

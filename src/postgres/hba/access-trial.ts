@@ -1,9 +1,11 @@
 /**
- * Lets PostgreSQL itself check rules for connections, without a running server: the `postgres` program starts in an empty directory
- * beside the data, reads the rules, and then ends, because the directory has no WAL.
+ * Lets PostgreSQL itself validate new `pg_hba.conf` and `pg_ident.conf` files. The `postgres` program is
+ * started in an empty directory beside the data. It reads both files, and then exits because the directory
+ * has no WAL.
  *
- * The running server is not touched, and none is needed. (`pg_hba_file_rules` reads only the file of a running server. The new rules
- * would have to be in that file, and a reload or a crash at that moment would use them.)
+ * The test neither touches nor needs a running server. `pg_hba_file_rules` is no alternative, because it
+ * reads only the running server's own file. The new rules would have to be written to that file, and a reload
+ * or a crash at that moment would apply them.
  */
 
 import { existsSync, mkdtempDisposableSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -16,23 +18,26 @@ import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 export interface AccessTrialOptions {
   readonly binDirectory: string;
   readonly version: string;
-  /** Its control file is copied, because a server does not start without one. */
+  /** The real data directory. Its control file is copied, because PostgreSQL does not start without one. */
   readonly dataDirectory: string;
-  /** Where the directory for the check is created. */
+  /** The directory in which the test's temporary directory is created. */
   readonly workDirectory: string;
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
-  /** Absent: there are no revocation lists. */
+  /** The file with the certificate revocation lists, if there are any. */
   readonly crlFile?: string;
-  /** The complete text of the two files. */
+  /** `hba` and `ident` are the complete texts of `pg_hba.conf` and `pg_ident.conf`. */
   readonly hba: string;
   readonly ident: string;
 }
 
 const TRIAL_MS_MAX = 4_000;
 const TRIAL_PREFIX = "access-trial-";
-/** It never rejects because of the rules. If they could not be checked, the result says why. */
+/**
+ * Tests the two files. Invalid rules never make the promise reject. If the test could not run, the result
+ * says why.
+ */
 export async function tryAccess(options: AccessTrialOptions): Promise<AccessTrial> {
   const { dataDirectory, workDirectory, caFile, certificateFile, keyFile, hba, ident, version } = options;
   const needed = [
@@ -57,7 +62,7 @@ export async function tryAccess(options: AccessTrialOptions): Promise<AccessTria
     settings: settingsOf(options, directory),
     deadlineMs: TRIAL_MS_MAX,
   });
-  // It always ends with an error, because it has no data.
+  // The server is expected to exit with an error, because it has no data, so only its log decides the result.
   return judge(run.ok ? run.value.stderr : run.error.stderr, {
     hba,
     hbaFile: join(directory, "hba"),
@@ -65,7 +70,7 @@ export async function tryAccess(options: AccessTrialOptions): Promise<AccessTria
   });
 }
 
-/** The same before the host's first start, where there may be no data. */
+/** Runs `tryAccess` before the host's first start, when the host may have no data. */
 export async function tryAccessUnconfigured(options: AccessTrialOptions): Promise<AccessTrial> {
   using made = mkdtempDisposableSync(join(options.workDirectory, TRIAL_PREFIX));
   const tried = await withAnyData(
@@ -76,10 +81,12 @@ export async function tryAccessUnconfigured(options: AccessTrialOptions): Promis
 }
 
 /**
- * The same for the owner's certificates. What OpenSSL takes depends on the host's policy; with others a reload changes nothing, and the next
- * start fails.
+ * Tests whether PostgreSQL can load the TLS certificates that the user has supplied. Which certificates
+ * OpenSSL accepts depends on the host's policy. With a rejected certificate a reload changes nothing, and the
+ * next start fails.
  *
- * @returns PostgreSQL's reason for refusing them. Null: it takes them, or there is no data to try them with.
+ * @returns PostgreSQL's reason for refusing the certificates. Null if it accepts them, or if the host has no
+ * data to test them with.
  */
 export async function tryOwnTls(
   options: Omit<AccessTrialOptions, "hba" | "ident">,
@@ -113,7 +120,7 @@ export async function tryOwnTls(
   );
 }
 
-/** Removes directories of checks that were killed. */
+/** Removes the temporary directories that killed tests have left behind. */
 export function removeLeftOverTrials(workDirectory: string): void {
   if (!existsSync(workDirectory)) return;
   for (const name of readdirSync(workDirectory)) {
@@ -147,7 +154,10 @@ interface Tried {
   readonly version: string;
 }
 
-/** Reads the server's output: errors between listening and the search for WAL are about the two files. */
+/**
+ * Derives the result from the test server's log. PostgreSQL loads the two files after it starts to listen and
+ * before it turns to the data, so the messages between these points are errors in the files.
+ */
 export function judge(stderr: string, { hba, hbaFile, version }: Tried): AccessTrial {
   const entries = entriesOf(stderr);
   const from = entries.findIndex(({ text }) => text.startsWith("LOG:  listening on Unix socket"));

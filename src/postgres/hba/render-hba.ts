@@ -1,4 +1,6 @@
-/** The texts of `pg_hba.conf` and `pg_ident.conf`. `supervisor/configuration.ts` writes them. */
+/**
+ * Renders the texts of `pg_hba.conf` and `pg_ident.conf`. `supervisor/configuration.ts` writes them to disk.
+ */
 
 import { DEFAULT_RULES, ownRules, REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
@@ -6,8 +8,8 @@ import { commonNameOf, MEMBER_NAME_PREFIX } from "../../cluster/identity/common-
 import type { AccessLines, ManagedSettings } from "../../cluster/managed-settings.ts";
 
 /**
- * Who may connect: the superuser from this host, members by certificate, who is let in for a while, and then whoever the rules
- * let in.
+ * Renders `pg_hba.conf`. guacamole's own rules come first, then the temporary break-glass rules, and then the
+ * configured rules, or `DEFAULT_RULES` if `access` is null.
  */
 export function renderHba(
   access: Pick<AccessLines, "hba"> | null,
@@ -27,9 +29,11 @@ export function renderHba(
 }
 
 /**
- * The text of `pg_ident.conf`: system users that are the superuser, and certificates that are members.
+ * Renders `pg_ident.conf`: the system users that may log in as the superuser, the certificates that identify
+ * members, and the configured entries.
  *
- * @param memberIds undefined: every certificate of a member lets replication in.
+ * @param memberIds the members whose certificates may be used for replication. If undefined, every member
+ * certificate is accepted.
  */
 export function renderIdent(
   superuserSystemUsers: readonly string[],

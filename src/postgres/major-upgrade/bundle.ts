@@ -1,6 +1,10 @@
 /**
- * What a standby needs to have the data that `pg_upgrade --link` has made: a list of the files that it links from its own old data, and the
- * contents of all others. The bundle is a row of compressed frames, each after its length. The first is the list.
+ * The bundle is what a standby needs to reproduce the data that `pg_upgrade --link` has created on the
+ * primary. It has a list of the files that the standby links from its own old data, and the contents of all
+ * other files.
+ *
+ * The bundle is a sequence of compressed frames, each preceded by its length. The first frame is the
+ * `Manifest`.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -14,20 +18,36 @@ import { isPostgresOwn } from "./own-entries.ts";
 import { eachOf, type FileTree, initForkOf, isMap, markOfRelation, walk } from "./relation-files.ts";
 
 export interface Manifest {
-  /** Parents first. `pg_wal` and the links to tablespaces are each host's own. */
+  /**
+   * The directories to create, parents first. `pg_wal` and the links to tablespaces are left out, because
+   * each host has its own.
+   */
   readonly directories: readonly string[];
-  /** `mark` as of `markOfRelation`. Null: a map, which each server has for itself. */
+  /**
+   * The files to link, with `from` as the path in the old data. `mark` is the fingerprint from
+   * `markOfRelation` that the standby's file must match. It is null for a free space map or visibility map,
+   * of which each server has its own.
+   */
   readonly links: readonly { readonly path: string; readonly from: string; readonly mark: string | null }[];
-  /** In the order of their contents. A file is filled with zeros from `bytes` to `size`. */
+  /**
+   * The files whose contents are in the bundle, in the order of those contents. A file is padded with zeros
+   * from `bytes` to `size`.
+   */
   readonly copies: readonly { readonly path: string; readonly bytes: number; readonly size: number }[];
 }
 
 const FRAME_BYTES = 4 * 2 ** 20;
 const LENGTH_BYTES = 4;
-/** Their contents are one server's own, as in a base backup. */
+/**
+ * The contents of these directories belong to one server, and are left out of the bundle as they are left out
+ * of a base backup.
+ */
 const NOT_COPIED = /^(?:pg_wal|pg_replslot|pg_stat|pg_stat_tmp|pg_dynshmem)\//;
 
-/** These directories of the data, with this major's part of each tablespace. */
+/**
+ * Lists the files in the wanted subdirectories of the data directory, and in this major version's directory
+ * of each tablespace.
+ */
 function treeOf(dataDirectory: string, isWanted: (name: string) => boolean): Promise<FileTree> {
   const major = majorOfData(dataDirectory);
   const own = readdirSync(dataDirectory, { withFileTypes: true })
@@ -39,13 +59,18 @@ function treeOf(dataDirectory: string, isWanted: (name: string) => boolean): Pro
   return walk(dataDirectory, [...own, ...tablespaces]);
 }
 
-/** No standby's file has this mark. */
+/**
+ * The fingerprint of a file that was written after the primary's shutdown. No standby's file matches it, so
+ * standbys copy the file from the primary.
+ */
 const WRITTEN_SINCE = "written since";
 
 /**
- * Compares the two directories by their inodes, and syncs the new one.
+ * Builds the manifest by comparing the inodes in the old and the new data directory, and starts syncing the
+ * new directory to disk.
  *
- * @param endedAtNs the last write to the old control file at the shutdown that the standbys have replayed.
+ * @param endedAtNs the modification time of the old control file after the shutdown whose checkpoint the
+ * standbys have replayed.
  */
 export async function describeUpgraded(
   oldDirectory: string,
@@ -54,7 +79,8 @@ export async function describeUpgraded(
   endedAtNs: bigint,
 ): Promise<{ readonly manifest: Manifest; readonly synced: Promise<void> }> {
   const [old, made] = await Promise.all([
-    // Only relations are linked. The old WAL directory may have the new one inside, and a `lost+found`.
+    // Only relation files are linked, so the old WAL directory is not listed. It may contain the new WAL
+    // directory, and a `lost+found`.
     treeOf(oldDirectory, (name) => name === "base"),
     treeOf(newDirectory, isPostgresOwn),
   ]);
@@ -64,7 +90,7 @@ export async function describeUpgraded(
   const links: Manifest["links"][number][] = [];
   await eachOf(made.files, async ({ path, inode, writtenAtNs }) => {
     const from = origins.get(inode);
-    // A standby has no rows of an unlogged table.
+    // Skip the new files, and the files of unlogged tables, of which a standby has no rows.
     if (from === undefined || paths.has(initForkOf(path))) return;
     if (writtenAtNs > endedAtNs) links.push({ path, from, mark: WRITTEN_SINCE });
     else
@@ -87,14 +113,20 @@ export async function describeUpgraded(
   };
 }
 
-/** With the entries of the directory itself, and of its tablespaces. */
+/**
+ * Syncs the given paths to disk. It also syncs the data directory itself with its top-level files and its
+ * parent, and the directories of its tablespaces.
+ */
 export function syncAll(dataDirectory: string, paths: readonly string[]): Promise<void> {
   const top = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) => entry.isFile());
   const all = [...paths, ...top.map(({ name }) => name), ".", ".."].map((path) => join(dataDirectory, path));
   return eachOf([...all, ...linksOf(dataDirectory)], syncPath);
 }
 
-/** Up to the page after the shutdown checkpoint, which may end in the next file. */
+/**
+ * Returns the WAL that a standby needs to start. It reaches up to the end of the page after the shutdown
+ * checkpoint's page, because the checkpoint record may end in the next segment.
+ */
 function lastWal(dataDirectory: string, control: ControlData): Manifest["copies"] {
   const { timeline, checkpointLsn, walSegmentBytes: size, walPageBytes } = control;
   const endLsn = (Math.floor(checkpointLsn / walPageBytes) + 2) * walPageBytes;
@@ -108,7 +140,7 @@ function lastWal(dataDirectory: string, control: ControlData): Manifest["copies"
     .filter(({ path, bytes }) => bytes > 0 && existsSync(join(dataDirectory, path)));
 }
 
-/** @returns its SHA-256. */
+/** Writes the bundle to `file`. @returns the bundle's SHA-256. */
 export async function writeBundle(file: string, newDirectory: string, manifest: Manifest): Promise<string> {
   await using output = await open(file, "w", 0o600);
   const hash = new Bun.CryptoHasher("sha256");
@@ -132,7 +164,10 @@ export async function writeBundle(file: string, newDirectory: string, manifest: 
   return hash.digest("hex");
 }
 
-/** Bytes of a file from `offset`, and where they are in their frame. */
+/**
+ * A range of a file in the bundle. It has `bytes` bytes from the file's `offset`, and starts at the position
+ * `at` in its frame.
+ */
 export interface FilePart {
   readonly path: string;
   readonly size: number;
@@ -141,7 +176,7 @@ export interface FilePart {
   readonly at: number;
 }
 
-/** What each frame after the first contains. */
+/** Returns the file ranges that each frame after the manifest contains. */
 export function framesOf({ copies }: Manifest): readonly (readonly FilePart[])[] {
   const frames: FilePart[][] = [];
   let at = FRAME_BYTES;
@@ -159,7 +194,10 @@ export function framesOf({ copies }: Manifest): readonly (readonly FilePart[])[]
   return frames;
 }
 
-/** The contents of each frame. @throws {Error} at the end, if the bytes have another hash. */
+/**
+ * Yields the decompressed contents of each frame.
+ * @throws {Error} after the last frame, if the bundle does not have the given hash.
+ */
 export async function* readBundle(pieces: AsyncIterable<Buffer>, sha256: string): AsyncGenerator<Buffer> {
   const hash = new Bun.CryptoHasher("sha256");
   let rest = Buffer.alloc(0);

@@ -1,8 +1,11 @@
-/** The roles that are no superusers, and have code that `pg_upgrade` may run as one. */
+/** Finds the roles that are not superusers, and that own code which `pg_upgrade` may run as the superuser. */
 import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 import { AUTHORS, DATABASES, NAMED_MAX } from "./survey-server.ts";
 
-/** The first few. Rejects unless every database has answered in time. */
+/**
+ * Returns the names of the first `NAMED_MAX` such roles. The promise rejects unless every database has
+ * answered in time.
+ */
 export async function readCodeAuthors(
   server: SuperuserServer,
   home: SuperuserHome,

@@ -1,6 +1,7 @@
 /**
- * Dumps the schema of a database that serves, as `pg_upgrade` will. `pg_dump` locks every table until its end, so a second session watches
- * it, and the dump is given up as soon as anybody waits for it.
+ * Dumps the schema of a database that is in use, in the same way as `pg_upgrade` will. `pg_dump` holds a lock
+ * on every table until it finishes. So a second session watches the dump, which is cancelled as soon as any
+ * other session waits for it.
  */
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -21,7 +22,11 @@ const WHY_NOT: Readonly<Record<string, string>> = {
   locked: "other sessions needed the locks that pg_dump takes, or exclusive access to the database",
 };
 
-/** The dump gets the snapshot in which the authors were looked for, so no later function gets into it. */
+/**
+ * The watching session's first query. It prints a key of `WHY_NOT`, or exports its snapshot. The dump uses
+ * the snapshot in which the query searched for code of other roles, so no function that is created later gets
+ * into the dump.
+ */
 const firstLook = (mayRunCode: boolean) => `BEGIN ISOLATION LEVEL REPEATABLE READ;
   SELECT CASE WHEN ${!mayRunCode} AND EXISTS (${AUTHORS}) THEN 'code'
     WHEN 2 * (SELECT count(*) FROM pg_class WHERE relkind IN ('r', 'p'))
@@ -29,14 +34,19 @@ const firstLook = (mayRunCode: boolean) => `BEGIN ISOLATION LEVEL REPEATABLE REA
     ELSE pg_export_snapshot() END;`;
 
 /**
- * Whoever drops, renames, moves or copies a database locks it, and gives its sessions five seconds to end. Only `pg_locks` shows that wait,
- * and reading all locks holds others up, so it is read four times a second.
+ * A session that drops, renames, moves or copies a database locks that database, and gives its other sessions
+ * five seconds to exit. Only `pg_locks` shows that wait. Reading `pg_locks` delays other sessions, so it is
+ * read only four times a second.
  */
 const IS_DATABASE_WANTED = `CASE WHEN current_setting('guacamole.tick', true) = tick THEN false
   ELSE set_config('guacamole.tick', tick, true) = tick AND EXISTS (SELECT FROM pg_locks JOIN pg_database ON objid = oid
     WHERE classid = 'pg_database'::regclass AND datname = current_database() AND mode IN ('ShareLock', 'AccessExclusiveLock')) END`;
 
-/** Waits for rows are left out: the dump causes none, and `pg_blocking_pids` is not free. Each look prints, so `psql` ends with its reader. */
+/**
+ * Checks repeatedly whether a session waits for the dump. Waits for rows are ignored, because the dump causes
+ * none, and `pg_blocking_pids` is costly. Each check prints a line, so that `psql` exits when the process
+ * that reads its output is gone.
+ */
 const WATCH = `SELECT pg_stat_clear_snapshot() \\; SELECT CASE WHEN ${IS_DATABASE_WANTED} OR EXISTS (
     SELECT FROM pg_stat_activity AS waiter WHERE CASE
       WHEN wait_event_type IS DISTINCT FROM 'Lock' OR wait_event NOT IN ('relation', 'object', 'virtualxid') THEN false
@@ -49,25 +59,28 @@ export interface SchemaDump {
   readonly server: LocalServer;
   readonly database: string;
   readonly file: string;
-  /** False: a database that has code of other roles is left out. */
+  /** If false, a database that contains code of non-superuser roles is not dumped. */
   readonly mayRunCode: boolean;
 }
 
-/** The error says why there is no dump, as a clause. */
+/** Dumps the schema into the file. The error is a clause that says why there is no dump. */
 export async function dumpSchema(dump: SchemaDump): Promise<Result<null, string>> {
   let why = await dumpWatched(dump);
   for (let attempt = 1; why === "locked" && attempt < ATTEMPTS; attempt++) why = await dumpWatched(dump);
   return why === null ? ok(null) : err(WHY_NOT[why] ?? why);
 }
 
-/** @returns null, a key of `WHY_NOT`, or a program's message. */
+/**
+ * Makes one attempt at the dump.
+ * @returns null on success. Otherwise a key of `WHY_NOT`, or a program's error message.
+ */
 async function dumpWatched({ run, server, database, file, mayRunCode }: SchemaDump): Promise<string | null> {
   const { options: _options, ...quiet } = superuserSession(server.major);
   const session: SuperuserSession = {
     kind: "superuser",
     socket: { directory: server.socketDirectory, port: server.port },
     database,
-    // The locks go with the program, also in the middle of a query.
+    // With this setting the locks are released when the client exits, even in the middle of a query.
     settings: { ...quiet, client_connection_check_interval: `${LOOK_MS}` },
   };
   const stop = new AbortController();
@@ -94,7 +107,8 @@ async function dumpWatched({ run, server, database, file, mayRunCode }: SchemaDu
         "--no-tablespaces",
         "--no-password",
       ],
-      // With `--verbose` it ends with its reader, too.
+      // `--verbose` makes `pg_dump` print, so that it too exits when the process that reads its output is
+      // gone.
       ...[
         "--format=custom",
         "--no-sync",

@@ -1,6 +1,8 @@
 /**
- * Which entries of a data directory an upgrade replaces, and which it takes along: the configuration, logs, and all else that people have
- * put there. Those are moved when the data changes places, so their last state counts, and their size does not.
+ * Distinguishes the entries of a data directory that an upgrade replaces from those that it carries over: the
+ * configuration, logs, and anything else that users have put there. The carried-over entries are moved, not
+ * copied, when the new data replaces the old. So their latest contents are preserved, and their size does not
+ * matter.
  */
 import { accessSync, constants, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -9,10 +11,11 @@ import { MARKER } from "../data-conventions.ts";
 
 const OF_POSTGRES =
   /^(?:PG_VERSION|base|global|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))$/;
+/** The entries that belong to one run of a server or of a tool. They are not carried over. */
 const OF_ONE_RUN =
   /^(?:(?:postmaster\.(?:pid|opts)|backup_(?:label|manifest)|tablespace_map)(?:\.old)?|(?:standby|recovery)\.signal|promote|current_logfiles|pg_upgrade_output\.d)$/;
 
-/** Whether it is PostgreSQL's data, which `pg_upgrade` makes anew. */
+/** Checks whether an entry is part of PostgreSQL's data, which `pg_upgrade` creates anew. */
 export function isPostgresOwn(name: string): boolean {
   return OF_POSTGRES.test(name);
 }
@@ -23,7 +26,11 @@ function takenAlong(dataDirectory: string): readonly string[] {
   );
 }
 
-/** Linux gives a directory another parent only if it may be written. @throws {Error} for people. */
+/**
+ * Checks that every carried-over entry can be moved. Linux moves a directory to another parent only if the
+ * directory is writable.
+ * @throws {Error} with a message for the operator.
+ */
 export function requireMovable(dataDirectory: string): void {
   for (const path of takenAlong(dataDirectory).map((name) => join(dataDirectory, name))) {
     try {
@@ -37,7 +44,10 @@ export function requireMovable(dataDirectory: string): void {
   }
 }
 
-/** By symbolic links, for the servers that `pg_upgrade` starts on the new data. */
+/**
+ * Creates symbolic links to the carried-over entries in the new data directory, for the servers that
+ * `pg_upgrade` starts on the new data.
+ */
 export function lendEntries(oldDirectory: string, newDirectory: string): void {
   for (const name of takenAlong(oldDirectory)) {
     rmSync(join(newDirectory, name), { force: true });
@@ -45,14 +55,17 @@ export function lendEntries(oldDirectory: string, newDirectory: string): void {
   }
 }
 
-/** Before the directories change places: then each of those links would lead to itself. */
+/**
+ * Removes the links that `lendEntries` has created. Call it before the new directory replaces the old,
+ * because each link would then point to itself.
+ */
 export function removeLent(newDirectory: string): void {
   for (const entry of readdirSync(newDirectory, { withFileTypes: true }))
     if (entry.isSymbolicLink() && !isPostgresOwn(entry.name)) rmSync(join(newDirectory, entry.name));
   syncDirectory(newDirectory);
 }
 
-/** It can be repeated after a crash. */
+/** Moves the carried-over entries into the new data directory. The move can be repeated after a crash. */
 export function moveEntries(oldDirectory: string, newDirectory: string): void {
   for (const name of takenAlong(oldDirectory)) renameSync(join(oldDirectory, name), join(newDirectory, name));
   for (const directory of [newDirectory, oldDirectory]) syncDirectory(directory);

@@ -1,4 +1,7 @@
-/** Runs `initdb` and `pg_upgrade`. Their servers are scratch servers with the cluster's settings: a worker would write into files that standbys believe unchanged. */
+/**
+ * Runs `initdb` and `pg_upgrade`. Their servers run with the cluster's settings, but as scratch servers
+ * without background workers. A worker would write into files that the standbys assume to be unchanged.
+ */
 
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -13,23 +16,33 @@ import { lendEntries } from "./own-entries.ts";
 import { modesOf } from "./relation-files.ts";
 import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
 
-/** A data directory, and what its server needs. */
+/**
+ * The old or the new data directory of an upgrade, with the binaries and the configuration that its server
+ * needs.
+ */
 export interface Side {
   readonly programs: Installation;
   readonly dataDirectory: string;
-  /** The text of its configuration file. */
+  /** The text of the server's configuration file. */
   readonly configuration: string;
 }
 
 export interface UpgradeRun {
   readonly old: Side;
+  /** The side of the new major version. */
   readonly made: Side;
-  /** That of `program`: for sockets, configuration files and the logs of a failure. */
+  /**
+   * The working directory of `program`. It holds the sockets, the configuration files, and the logs of a
+   * failed `pg_upgrade`.
+   */
   readonly workDirectory: string;
-  /** The old data is a copy, whose WAL nobody needs. */
+  /** True if the old data is a temporary copy, whose WAL nobody needs. */
   readonly isCopy: boolean;
   readonly program: JobProgram;
-  /** Gets the lines of `pg_upgrade` and `initdb`: their steps, without data or keys. */
+  /**
+   * Receives the output lines of `pg_upgrade` and `initdb`. The lines name the programs' steps, and contain
+   * no user data or secrets.
+   */
   readonly onOutputLine?: (line: string) => void;
 }
 
@@ -37,22 +50,26 @@ const OUTPUT = "pg_upgrade_output.d";
 const JOBS_MAX = 8;
 const TOLD_CHARACTERS = 1_500;
 
-/** Writes the side's configuration file. Its name is relative, because `pg_upgrade` passes options through two shells. */
+/**
+ * Writes the side's configuration file, and returns the settings for the side's server. The file's name is
+ * relative, because `pg_upgrade` passes options through two shells.
+ */
 function settingsOf(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
   const file = `upgrade-${side}.conf`;
-  // PostgreSQL 17.0 to 17.5 refuse any other value during an upgrade.
+  // PostgreSQL 17.0 to 17.5 refuse any other value of `max_slot_wal_keep_size` during an upgrade.
   const text = `${run[side].configuration}max_slot_wal_keep_size = -1\n`;
   writeFileSync(join(run.workDirectory, file), text, { mode: 0o600 });
-  // The cluster's own WAL stays marked for the archive, in case the upgrade is undone. A copy keeps only its last checkpoint.
+  // The cluster's own data keeps its `archive_mode`, so that its WAL is still queued for archiving if the
+  // upgrade is undone. A copy retains only the WAL of its last checkpoint.
   const ofOld = run.isCopy ? { wal_keep_size: "0", wal_recycle: "off" } : { archive_mode: null };
-  // A login trigger would write, in each session of `pg_upgrade`.
+  // A login event trigger would write to the data in each session of `pg_upgrade`.
   const since17 = { event_triggers: "off", ...(run.isCopy ? { summarize_wal: "off" } : {}) };
   const own = { ...(side === "old" ? ofOld : {}), ...(run[side].programs.major >= 17 ? since17 : {}) };
-  // `pg_upgrade` names the place of the socket.
+  // `pg_upgrade` sets the socket directory itself.
   return { config_file: file, unix_socket_directories: null, ...own };
 }
 
-/** The configuration files have parameters that may be secret. */
+/** Removes the upgrade's configuration files, because they contain parameters that may be secret. */
 export function removeConfigurations(workDirectory: string): void {
   for (const side of ["old", "made"]) rmSync(join(workDirectory, `upgrade-${side}.conf`), { force: true });
 }
@@ -66,7 +83,10 @@ function runIn(run: UpgradeRun, command: readonly string[]) {
   return runProgram({ command, environment, ...program, onOutputLine });
 }
 
-/** With the old data's checksums and size of WAL files, and the encoding of the server's roles. `pg_upgrade` sets each database's own. */
+/**
+ * Creates the empty new data, with the checksum setting and WAL segment size of `like`, and with the encoding
+ * of the server's role names. `pg_upgrade` sets the encoding of each database itself.
+ */
 export async function initdbLike(
   run: UpgradeRun,
   server: LocalServer,
@@ -90,7 +110,11 @@ export async function initdbLike(
   lendEntries(run.old.dataDirectory, dataDirectory);
 }
 
-/** Starts a single-user server, which ends any recovery, answers, and shuts down. @throws {Error} with PostgreSQL's message. */
+/**
+ * Runs a statement in a single-user server, which first completes any recovery, and shuts down afterwards.
+ * @returns the server's output.
+ * @throws {Error} with PostgreSQL's message.
+ */
 export async function askAlone(run: UpgradeRun, side: "old" | "made", statement: string): Promise<string> {
   const { programs, dataDirectory } = run[side];
   const scratch = { binDirectory: programs.binDirectory, dataDirectory, settings: settingsOf(run, side) };
@@ -100,11 +124,16 @@ export async function askAlone(run: UpgradeRun, side: "old" | "made", statement:
   throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${said}`);
 }
 
-/** @param livePort only checks, against the old server that runs there. @throws {Error} with the reason, and the place of the logs. */
+/**
+ * Runs `pg_upgrade --link`.
+ * @param livePort if not null, `pg_upgrade` only runs its checks, against the old server that listens on this
+ * port.
+ * @throws {Error} with the reason, which may name a log file.
+ */
 export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promise<void> {
   const { old, made, workDirectory } = run;
   const jobs = pgUpgradeJobs();
-  // The caller syncs the new files, which are few beside the linked ones.
+  // The caller syncs the new files itself, because they are few compared with the linked files.
   const how = livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
   const port = livePort === 50_432 ? ["--new-port=50433"] : [];
   const result = await runIn(run, [
@@ -119,16 +148,19 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
     throw new Error(result.error.wasCancelled ? result.error.message : whyFailed(run, result.error));
 }
 
-/** For `--jobs`. */
+/** Returns the value for the option `--jobs` of `pg_upgrade`. */
 export function pgUpgradeJobs(): number {
   return Math.min(JOBS_MAX, availableParallelism());
 }
 
-/** Its last words, and the first lines of the files that they name. */
+/**
+ * Returns the reason for a failure of `pg_upgrade`: its last output, followed by the lines of its report
+ * files and the errors in its logs, cut to a maximum length. The logs are copied into the work directory.
+ */
 function whyFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFailure): string {
   const [written, kept] = [join(made.dataDirectory, OUTPUT), join(workDirectory, OUTPUT)];
   rmSync(kept, { recursive: true, force: true });
-  // Without the dumps, which have password hashes.
+  // The dumps are not copied, because they contain password hashes.
   if (existsSync(written))
     cpSync(written, kept, { recursive: true, filter: (path) => !path.endsWith("/dump") });
   const names = existsSync(kept) ? readdirSync(kept, { recursive: true, encoding: "utf8" }) : [];
@@ -143,11 +175,14 @@ function whyFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFail
   return `pg_upgrade says: ${text.slice(0, TOLD_CHARACTERS)}`;
 }
 
-/** The extensions of which the new major has a newer version, by the script that `pg_upgrade` has left. Its scripts are removed. */
+/**
+ * Returns the extensions for which the new major version has a newer version, according to the script that
+ * `pg_upgrade` has written. The scripts of `pg_upgrade` are then removed.
+ */
 export function takeOutdatedExtensions(workDirectory: string): readonly string[] {
   const script = join(workDirectory, "update_extensions.sql");
   const text = existsSync(script) ? readFileSync(script, "utf8") : "";
-  // The other one would remove the data directory's path, at which the new data is then.
+  // `delete_old_cluster.sh` would remove the data directory's path, which by then holds the new data.
   for (const file of [script, join(workDirectory, "delete_old_cluster.sh")]) rmSync(file, { force: true });
   return [
     ...new Set([...text.matchAll(/^ALTER EXTENSION "(.*)" UPDATE;$/gm)].flatMap(([, name]) => name ?? [])),

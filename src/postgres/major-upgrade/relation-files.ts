@@ -1,31 +1,40 @@
-/** The files of a data directory, and what shows that two servers have the same one. */
+/**
+ * Lists the files of a data directory, and computes the fingerprint that shows whether two servers have the
+ * same relation file.
+ */
 import { statSync } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { unlessMissing } from "../../disk/missing.ts";
 
 const AT_ONCE = 16;
-/** PostgreSQL's default. With larger pages the mark is only coarser or finer on both sides. */
+/**
+ * PostgreSQL's default page size. With another page size, the fingerprint is only coarser or finer, in the
+ * same way on both servers.
+ */
 const PAGE_BYTES = 8_192;
 const EMPTY_PAGE = Buffer.alloc(PAGE_BYTES);
 const LSN_BYTES = 8;
 
 export interface FoundFile {
-  /** Relative to the data directory. */
+  /** The file's path, relative to the data directory. */
   readonly path: string;
   readonly bytes: number;
-  /** The same for all hard links of a file. */
+  /** The device and inode number, which are the same for all hard links of a file. */
   readonly inode: string;
   readonly writtenAtNs: bigint;
 }
 
 export interface FileTree {
-  /** Parents first. */
+  /** The directories' relative paths, parents first. */
   readonly directories: string[];
   readonly files: FoundFile[];
 }
 
-/** Some at once, so that a thousand small files do not take a thousand waits for the disk. */
+/**
+ * Processes several items concurrently, so that a thousand small files do not take a thousand consecutive
+ * waits for the disk.
+ */
 export async function eachOf<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<void>,
@@ -34,11 +43,15 @@ export async function eachOf<Item>(
   const lanes = Array.from({ length: AT_ONCE }, async () => {
     for (const item of queue) await work(item);
   });
-  // All lanes end before the failure is told: the caller removes their files.
+  // All workers finish before a failure is thrown, because the caller then removes the files that they work
+  // on.
   for (const ended of await Promise.allSettled(lanes)) if (ended.status === "rejected") throw ended.reason;
 }
 
-/** All that is below these relative paths. Links below them are not followed, and what a running server removes meanwhile is left out. */
+/**
+ * Lists everything below the given relative paths. Symbolic links below those paths are not followed, and
+ * files that a running server removes meanwhile are left out.
+ */
 export async function walk(root: string, starts: readonly string[]): Promise<FileTree> {
   const tree: FileTree = { directories: [...starts], files: [] };
   for (const directory of tree.directories) {
@@ -55,25 +68,32 @@ export async function walk(root: string, starts: readonly string[]): Promise<Fil
   return tree;
 }
 
-/** Of new entries: as PostgreSQL does, the group may read them if it may enter the data directory. */
+/**
+ * Returns the permissions for new files and directories. As in PostgreSQL, the group may read them if the
+ * group may enter the data directory.
+ */
 export function modesOf(dataDirectory: string): { readonly directory: number; readonly file: number } {
   const isForGroup = (statSync(dataDirectory).mode & 0o050) === 0o050;
   return isForGroup ? { directory: 0o750, file: 0o640 } : { directory: 0o700, file: 0o600 };
 }
 
-/** Maps of free space and visibility differ between servers that have replayed the same WAL, and may be missing. */
+/**
+ * Checks whether a file is a free space map or a visibility map. These maps differ between servers that have
+ * replayed the same WAL, and may be missing.
+ */
 export function isMap(path: string): boolean {
   return /_(?:fsm|vm)(?:\.\d+)?$/.test(path);
 }
 
-/** The name of the fork that only an unlogged relation has. */
+/** Returns the path of the relation's init fork, which only an unlogged relation has. */
 export function initForkOf(path: string): string {
   return path.replace(/(?:_(?:fsm|vm))?(?:\.\d+)?$/, "_init");
 }
 
 /**
- * The number of pages in use, and the LSNs of the first and the last one. Empty pages at the end do not count, since PostgreSQL adds them
- * without WAL. Null: there is no such file.
+ * Returns the fingerprint of a relation file: the number of pages in use, and the LSNs of the first and the
+ * last of these pages. Empty pages at the end are ignored, because PostgreSQL adds them without writing WAL.
+ * Returns null if the file does not exist.
  */
 export async function markOfRelation(file: string): Promise<string | null> {
   const opened = await unlessMissing(open(file, "r"));

@@ -1,4 +1,7 @@
-/** Makes a standby's new data directory from the primary's bundle, and from hard links to the standby's own files. */
+/**
+ * Builds a standby's new data directory from the primary's bundle, and from hard links to the standby's own
+ * files. A file whose fingerprint differs from the primary's is copied from the primary instead.
+ */
 
 import { constants, existsSync, realpathSync } from "node:fs";
 import { link, mkdir, open, symlink } from "node:fs/promises";
@@ -10,17 +13,20 @@ import { eachOf, markOfRelation, modesOf } from "./relation-files.ts";
 
 export interface Relink {
   readonly oldDirectory: string;
-  /** It does not exist yet. */
+  /** The new data directory, which does not exist yet. */
   readonly newDirectory: string;
-  /** Where its `pg_wal` leads. Null: that is a directory. */
+  /** The target of the new data's `pg_wal` link. Null if `pg_wal` is to be a plain directory. */
   readonly walDirectory: string | null;
   readonly bundleHash: string;
-  /** A file of the primary's new data, or the bundle for an empty path. */
+  /** Reads a file of the primary's new data. An empty path reads the bundle. */
   readonly read: (path: string) => AsyncIterable<Buffer>;
   readonly signal: AbortSignal;
 }
 
-/** @returns how many files are linked, and how many differed from the primary's and are copies of those. */
+/**
+ * @returns the number of files that were linked, and the number that differed from the primary's files and
+ * were fetched from the primary.
+ */
 export async function relink(run: Relink): Promise<{ readonly linked: number; readonly fetched: number }> {
   const { oldDirectory, newDirectory, signal } = run;
   const frames = readBundle(run.read(""), run.bundleHash);
@@ -59,7 +65,7 @@ async function layOut(
   await make(join(newDirectory, "pg_tblspc"));
   await make(walDirectory ?? join(newDirectory, "pg_wal"));
   if (walDirectory !== null) await symlink(walDirectory, join(newDirectory, "pg_wal"));
-  // Tablespaces keep their OIDs, and each host has them in places of its own.
+  // Tablespaces keep their OIDs, and each host keeps its own locations for them.
   for (const own of linksOf(oldDirectory))
     await symlink(realpathSync(own), join(newDirectory, "pg_tblspc", basename(own)));
   for (const directory of manifest.directories) await make(join(newDirectory, directory));

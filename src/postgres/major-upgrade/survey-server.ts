@@ -1,4 +1,4 @@
-/** What a running server has that matters for an upgrade. */
+/** Queries a running server for the facts that matter for a major upgrade. */
 
 import { parseJson } from "../../base/nesting.ts";
 import { PGBACKREST_ALONE } from "../../cluster/major-upgrade/former-archives.ts";
@@ -19,26 +19,36 @@ export interface Survey {
   readonly facts: UpgradeFacts;
   readonly isPrimary: boolean;
   readonly extensions: readonly string[];
-  /** Of the catalogs, which are made anew, by the OID of their tablespace. */
+  /** The size of the system catalogs, which the upgrade creates anew, by the OID of their tablespace. */
   readonly catalogBytes: ReadonlyMap<string, number>;
-  /** The file that this server has archived last. Null: none. */
+  /** The last WAL file that this server has archived. Null if it has archived none. */
   readonly lastArchived: string | null;
-  /** `max_locks_per_transaction`. Null: it has PostgreSQL's default. */
+  /** The value of `max_locks_per_transaction`. Null if the parameter has PostgreSQL's default. */
   readonly locks: string | null;
-  /** Those that receive from another database of this server. */
+  /** The subscriptions that replicate from another database of this same server. */
   readonly ownSubscriptions: readonly string[];
-  /** The first few roles that are no superusers, and have code that `pg_upgrade` may run as one. */
+  /**
+   * The first `NAMED_MAX` roles that are not superusers, and that own code which `pg_upgrade` may run as the
+   * superuser.
+   */
   readonly authors: readonly string[];
 }
 
+/** The maximum number of names in a list that is reported to the operator. */
 export const NAMED_MAX = 20;
 
-/** `vacuumdb` and autovacuum pass over partitioned tables. */
+/**
+ * Analyzes the partitioned tables that lack statistics or have extended statistics. `vacuumdb` and autovacuum
+ * skip partitioned tables.
+ */
 const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM pg_class AS c
   WHERE relkind = 'p' AND NOT relispartition AND (NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid)
     OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = c.oid)) \\gexec`;
 
-/** `template1` first, as in `pg_upgrade`: the others are restored through it, so theirs must convert to its encoding. */
+/**
+ * Lists the databases, with `template1` first as in `pg_upgrade`. The other databases are restored through
+ * `template1`, so their encodings must be convertible to its encoding.
+ */
 export const DATABASES =
   "SELECT json_agg(datname ORDER BY datname <> 'template1', oid) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 
@@ -66,7 +76,10 @@ const SERVER_QUERY = `SELECT json_build_object(
     WHEN sourcefile LIKE '%postgresql.auto.conf' THEN 'fixed'
     ELSE 'command' END FROM pg_settings WHERE name = 'archive_command'))::jsonb`;
 
-/** Defining a table or a view folds immutable functions, and checks the literals of domains. */
+/**
+ * Lists the non-superuser roles that own immutable functions or the checks of domains. A restore runs such
+ * code, because defining a table or a view evaluates immutable functions, and checks the literals of domains.
+ */
 export const AUTHORS = `SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid IN (
   SELECT proowner FROM pg_proc WHERE provolatile = 'i' AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
   UNION SELECT typowner FROM pg_type JOIN pg_constraint ON contypid = pg_type.oid AND contype = 'c'
@@ -84,7 +97,7 @@ function sessionAt({ major, socketDirectory: directory, port }: LocalServer): Su
   return { kind: "superuser", socket: { directory, port }, settings: programSession(major) };
 }
 
-/** The environment with which PostgreSQL's programs reach the server as its superuser. */
+/** Returns the environment with which PostgreSQL's client programs connect to the server as its superuser. */
 export function superuserAt(server: LocalServer): Readonly<Record<string, string>> {
   return superuserEnvironment(sessionAt(server));
 }
@@ -120,7 +133,10 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
   };
 }
 
-/** In each database, those that have no statistics. @throws {Error} with the message of `psql`. */
+/**
+ * Analyzes the partitioned tables that lack statistics, in each database.
+ * @throws {Error} with the message of `psql`.
+ */
 export async function analyzePartitioned(server: LocalServer): Promise<void> {
   for (const database of await databasesOf(server)) await runPsql(server, database, ANALYZE_PARTITIONED);
 }
@@ -131,7 +147,8 @@ export function databasesOf(server: LocalServer): Promise<readonly string[]> {
 }
 
 /**
- * `pg_dumpall` reads the roles in the first of these databases. A database of another encoding would convert their names on the way in.
+ * Returns the encoding of the database in which `pg_dumpall` reads the roles: `postgres` if it exists, and
+ * otherwise `template1`. Restoring the roles in a database of another encoding would convert their names.
  *
  * @throws {Error} with the message of `psql`.
  */

@@ -1,4 +1,7 @@
-/** Whether another major runs on this host with a configuration, before the host has data of it. */
+/**
+ * Tests whether another major version of PostgreSQL starts on this host with a given configuration, before
+ * the host has data of that version.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -10,7 +13,10 @@ import { programSession } from "../session-settings.ts";
 
 const SMALL = { min_dynamic_shared_memory: "0", fsync: "off", default_tablespace: "" };
 
-/** A single-user server on empty data reads the parameters, and preloads their libraries. @returns the extensions that it offers. */
+/**
+ * Starts a single-user server on empty data, which reads the parameters and loads the preloaded libraries.
+ * @returns the extensions that are available to that server.
+ */
 export async function tryMajor(
   { binDirectory, settings, places, trialDirectory: dataDirectory }: Omit<Trial, "started">,
   signal: AbortSignal,

@@ -1,6 +1,7 @@
 /**
- * Restores the roles and each database's schema into a scratch server of the new major, as `pg_upgrade` will in the pause. Its `--check`
- * does not. Only a statement that the new major refuses is a failure: whatever else goes wrong is a notice.
+ * Restores the roles and the schema of each database into a scratch server of the new major version, as
+ * `pg_upgrade` will during the downtime. `pg_upgrade --check` does not test this restore. Only a statement
+ * that the new major version rejects fails the test, and any other problem becomes a notice.
  */
 import { readFileSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
@@ -17,10 +18,10 @@ import { initdbLike, type UpgradeRun } from "./pg-upgrade.ts";
 import { databasesOf, type LocalServer, NAMED_MAX, superuserAt } from "./survey-server.ts";
 
 export interface SchemaTrial {
-  /** The parent of its new data directory is made for the trial, and removed. */
+  /** The parent of this run's new data directory is created for the test, and removed afterwards. */
   readonly run: UpgradeRun;
   readonly server: LocalServer;
-  /** Whether code of roles that are no superusers may run as the superuser. */
+  /** Whether code that belongs to non-superuser roles may run as the superuser. */
   readonly mayRunCode: boolean;
   readonly clock: Clock;
 }
@@ -29,10 +30,16 @@ class SchemaRefused extends Error {}
 
 const TOLD_CHARACTERS = 300;
 const TRIALS_MAX = 3;
-/** Errors of the host: connection, deadlock, resources, an operator, the system, a database in use. */
+/**
+ * The SQLSTATEs that come from the host and say nothing about the schema: connection failures, deadlocks,
+ * lack of resources, operator intervention, system errors, and a database in use.
+ */
 const NO_VERDICT = /^(?:08|40|53|57|58|55006)/;
 
-/** Whatever was set for a role or a database: errors are logged in English, and no table goes into a tablespace. */
+/**
+ * These settings override whatever is set for a role or a database, so that errors are logged in English, and
+ * no table is created in a tablespace.
+ */
 const SESSION = {
   log_min_messages: "error",
   log_min_error_statement: "error",
@@ -42,10 +49,12 @@ const SESSION = {
 };
 
 /**
- * A refusal counts when a second trial repeats it. `pg_dump` reads some definitions past its snapshot, and roles and databases are dumped
- * one after the other, so a migration beside the trial can give a dump that contradicts itself.
+ * Tests the schema on the new major version. A rejection fails the test only if a second attempt repeats it.
+ * `pg_dump` reads some definitions outside its snapshot, and the roles and databases are dumped one after the
+ * other, so a concurrent migration can produce an inconsistent dump.
  *
- * @returns what was tried and what was not, a sentence each. @throws {Error} for people, if the new major refuses the schema.
+ * @returns sentences that say what was tested and what was not.
+ * @throws {Error} with a message for the operator, if the new major version rejects the schema.
  */
 export async function trySchema(trial: SchemaTrial): Promise<readonly string[]> {
   const { made, program } = trial.run;
@@ -53,7 +62,8 @@ export async function trySchema(trial: SchemaTrial): Promise<readonly string[]> 
   const refusals: string[] = [];
   while (true) {
     try {
-      // The dumps have the passwords of subscriptions and of user mappings.
+      // The directory is private, because the dumps contain the passwords of subscriptions and of user
+      // mappings.
       await mkdir(place, { mode: 0o700 });
       return await tryIn(place, trial);
     } catch (error) {
@@ -86,7 +96,8 @@ async function tryIn(place: string, trial: SchemaTrial): Promise<readonly string
   const runTool = (name: string, args: readonly string[], more: object) =>
     runProgram({ command: [join(binDirectory, name), "--no-password", ...args], ...more, ...run.program });
 
-  // A tablespace would be made in the place of the real one.
+  // Only the roles are dumped, because a restored tablespace would be created in the directory of the real
+  // tablespace.
   const roles = ["--roles-only", "--no-role-passwords", "--binary-upgrade", "--quote-all-identifiers"];
   const dumped = await runTool("pg_dumpall", [...roles, "--no-sync", `--file=${file}`], {
     environment: superuserAt(server),
@@ -140,11 +151,11 @@ function startScratch({ made, workDirectory, program }: UpgradeRun, port: number
     hba: "local all postgres trust",
     logFile,
     signal: program.signal,
-    // The mode for `pg_upgrade`.
+    // `-b` is the binary upgrade mode, in which `pg_upgrade` runs its servers.
     commandLine: ["-b"],
     settings: {
       ...{ port: `${port}`, unix_socket_directories: workDirectory, unix_socket_permissions: "0700" },
-      // It shares the disk with the cluster's data.
+      // The scratch server writes as little as possible, because it shares the disk with the cluster's data.
       ...{ fsync: "off", full_page_writes: "off", wal_keep_size: "0" },
       ...{ min_wal_size: "32MB", max_wal_size: "64MB" },
       log_line_prefix: "%e ",
@@ -153,9 +164,11 @@ function startScratch({ made, workDirectory, program }: UpgradeRun, port: number
 }
 
 /**
- * The scratch server's log has the error's code, which the programs do not tell. No statement is told beyond its first literal.
+ * Returns the error for a failed restore. The SQLSTATE is read from the scratch server's log, because the
+ * client programs do not print it. A statement is quoted only up to its first string literal.
  *
- * @param object null: the statement names it.
+ * @param object a phrase for the object that was being restored. If null, the failed statement is quoted
+ * instead.
  */
 function failureOf(
   { made, old }: UpgradeRun,
@@ -170,7 +183,8 @@ function failureOf(
   if (NO_VERDICT.test(line)) return new Error(said);
   const statement = /^\w{5} STATEMENT: +([^'\n]*)/m.exec(log)?.[1]?.trim() ?? "a role";
   const { major, version } = made.programs;
-  // Versions of columns guard stored composite values, so nobody should remove them from the catalog.
+  // The column versions in `pg_attver` protect stored composite values, so the remedy must not suggest
+  // removing them from the catalog.
   const wayOut = said.includes('"pg_attver"')
     ? `PostgreSQL ${old.programs.version} gives each new column this option, and ${version} is too old to know it. Install the newest minor version of ${major} on every host`
     : "Change or drop it first";

@@ -1,9 +1,11 @@
 /**
- * Which parameters the libraries of a configuration define, asked of a PostgreSQL that has loaded them.
+ * Finds out which parameters the libraries of a configuration define, by asking a temporary PostgreSQL that
+ * has loaded these libraries.
  *
- * The running server cannot load a library that needs a start, and must not be crashed by another one. `postgres -C` loads the preloaded
- * ones, but silences their warnings and lists nothing. So a single-user server on new, empty data answers. It preloads too, since
- * PostgreSQL 15, and starts no workers.
+ * The running server cannot be asked: it cannot load a library that must be preloaded, and a faulty library
+ * could crash it. `postgres -C` loads the preloaded libraries, but suppresses their warnings and cannot list
+ * parameters. So a single-user server is started on a new, empty data directory. Since PostgreSQL 15 a
+ * single-user server preloads libraries too, and it starts no background workers.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,11 +20,16 @@ import { renderPostgresqlConf } from "./render-config.ts";
 import { PREFIXES } from "./settings-query.ts";
 import { saidOf, type Trial } from "./try-config.ts";
 
-/** From the request on, also behind other trials: with one more trial it is less than the member waits. */
+/**
+ * The time limit for querying the libraries. It counts from the request, so it includes the wait behind other
+ * configuration tests. This limit plus the limit of one more configuration test is less than the time that
+ * the member waits for the answer.
+ */
 export const LIBRARIES_DEADLINE_MS = 15_000;
 
 const SMALL: ScratchSettings = {
-  // Ranges of a library's parameters may depend on it.
+  // Null keeps the configured value, because the ranges of a library's parameters may depend on
+  // `max_worker_processes`.
   max_worker_processes: null,
   max_locks_per_transaction: "10",
   min_dynamic_shared_memory: "0",
@@ -32,8 +39,12 @@ const SMALL: ScratchSettings = {
 };
 
 /**
- * PostGIS, pgvector and the procedural languages define their parameters when a session first uses them. No catalog says which library
- * defines which, so those whose file holds the name are loaded. One that has to be preloaded refuses that, or defines nothing.
+ * Returns the SQL statements that look up the parameters `names`.
+ *
+ * PostGIS, pgvector and the procedural languages define their parameters only when a session first loads
+ * them, and no catalog says which library defines which parameter. So the statements load every library whose
+ * file contains one of the unknown names. A library that must be preloaded either refuses to load, or defines
+ * nothing.
  */
 const statementsFor = (names: readonly string[]) => [
   `CREATE TABLE public.preloaded AS SELECT ${PREFIXES} AS prefixes`,
@@ -55,7 +66,11 @@ const statementsFor = (names: readonly string[]) => [
     'unloaded', (SELECT coalesce(json_object_agg(name, library), '{}') FROM public.holders))::text), 'hex') AS found`,
 ];
 
-/** @param names in lower case. The error says why there is no answer. */
+/**
+ * Starts the single-user server and returns what it knows about the parameters. On failure, the error says
+ * why there is no answer.
+ * @param names parameter names in lower case.
+ */
 export async function askLibraries(
   { binDirectory, settings, places, trialDirectory: dataDirectory }: Trial,
   names: readonly string[],

@@ -1,3 +1,4 @@
+/** Reads and edits `postgresql.auto.conf`, the file that ALTER SYSTEM writes. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
@@ -7,8 +8,9 @@ import { RAISING_LINE } from "./keep-query.ts";
 import { quoteSetting } from "./render-config.ts";
 
 /**
- * PostgreSQL reads `postgresql.auto.conf` (ALTER SYSTEM) after every other file, and nothing can change that. So parameters that
- * guacamole owns are removed from it. Everything else stays.
+ * Returns the text of `postgresql.auto.conf` without the lines that set a parameter in `owned`. All other
+ * lines stay. PostgreSQL always reads this file last, so removing a line is the only way to keep ALTER SYSTEM
+ * from overriding guacamole's value.
  */
 export function withoutOwnedSettings(text: string, owned: ReadonlySet<string>): string {
   return text
@@ -20,13 +22,16 @@ export function withoutOwnedSettings(text: string, owned: ReadonlySet<string>): 
     .join("\n");
 }
 
-/** Which of the `owned` parameters the file sets. */
+/** Returns the parameters in `owned` that the text of a configuration file sets. */
 export function ownedSettingsIn(text: string, owned: ReadonlySet<string>): readonly string[] {
   const names = text.split("\n").flatMap((line) => settingOf(line) ?? []);
   return [...new Set(names.filter((name) => owned.has(name)))];
 }
 
-/** The parameters whose values may hold a secret, each with its last line. An empty value holds none. */
+/**
+ * Maps each parameter whose value may contain a secret to the last line that sets it. Parameters with an
+ * empty value are left out.
+ */
 export function secretsIn(text: string): ReadonlyMap<string, string> {
   const last = new Map(text.split("\n").map((line) => [settingOf(line) ?? "", line]));
   return new Map([...last].filter(([name, line]) => mayCarrySecret(name) && !/^[^']*''(?!')/.test(line)));
@@ -37,9 +42,10 @@ function settingOf(line: string): string | null {
 }
 
 /**
- * Removes `owned` parameters from the data directory's `postgresql.auto.conf`. It writes only if there are some.
+ * Removes the parameters in `owned` from the data directory's `postgresql.auto.conf`. The file is written
+ * only if it sets any of them.
  *
- * @returns their names.
+ * @returns the names of the removed parameters.
  */
 export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>): readonly string[] {
   const file = autoConfOf(dataDirectory);
@@ -50,19 +56,25 @@ export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>)
   return found;
 }
 
-/** Gives a parameter another value in a file that exists. */
+/** Sets a parameter in `postgresql.auto.conf`, replacing any earlier value. The file must exist. */
 export function setInAutoConf(dataDirectory: string, name: string, value: string): void {
   const file = autoConfOf(dataDirectory);
   const others = withoutOwnedSettings(readFileSync(file, "utf8"), new Set([name])).trimEnd();
   writeDataFile(file, `${others}\n${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`, file);
 }
 
-/** The last value that the file gives a parameter. Null: it gives none in quotes. */
+/**
+ * Returns the last value that `postgresql.auto.conf` sets for a parameter, or null if the parameter is not
+ * set or its last value is not quoted.
+ */
 export function valueInAutoConf(dataDirectory: string, name: string): string | null {
   return valueInFile(autoConfOf(dataDirectory), name);
 }
 
-/** The same for any configuration file, without what that includes. */
+/**
+ * Returns the last value that a configuration file sets for a parameter, or null if the parameter is not set
+ * or its last value is not quoted. Included files are not read.
+ */
 export function valueInFile(file: string, name: string): string | null {
   const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
   return quotedIn(lines.findLast((each) => settingOf(each) === name) ?? "");
@@ -78,17 +90,20 @@ function quotedIn(line: string): string | null {
 
 const TOLD_LENGTH_MAX = 200;
 
-/** Finds ALTER SYSTEM's values. It reads the file only after a change. */
+/**
+ * Tracks the values that ALTER SYSTEM has set. `postgresql.auto.conf` is read again only when its inode,
+ * modification time or size has changed.
+ */
 export class AutoConfWatch {
   #key = "";
   #told: AlteredValues = [];
 
-  /** All that the last `find` has seen. */
+  /** All values that the file had at the last call of `find`. A value that may contain a secret is null. */
   get told(): AlteredValues {
     return this.#told;
   }
 
-  /** Those of `names` that the file sets. */
+  /** Returns the parameters in `names` that `postgresql.auto.conf` sets. */
   find(dataDirectory: string, names: ReadonlySet<string>): readonly string[] {
     const file = autoConfOf(dataDirectory);
     const stat = statSync(file, { throwIfNoEntry: false });
@@ -108,7 +123,7 @@ function toldIn(text: string): AlteredValues {
   );
 }
 
-/** The file of ALTER SYSTEM. */
+/** Returns the path of `postgresql.auto.conf` in a data directory. */
 export function autoConfOf(dataDirectory: string): string {
   return join(dataDirectory, "postgresql.auto.conf");
 }

@@ -1,11 +1,17 @@
-/** How far a start of PostgreSQL gets, and a directory in which it gets exactly to its data. */
+/**
+ * Supports a dry start: PostgreSQL is started in a directory without WAL, so it runs its whole startup and
+ * exits when it turns to the data. `hasReachedData` detects whether a start got that far.
+ */
 import { copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { BRIEF_MS_MAX, type ProgramResult, runProgram } from "../../system/program.ts";
 import type { Limit } from "../../system/program-limit.ts";
 
-/** The subdirectories of a data directory except `pg_wal`. Without that one a start ends at this point. */
+/**
+ * The subdirectories of a data directory, except `pg_wal`. Without `pg_wal`, PostgreSQL exits as soon as it
+ * turns to the data.
+ */
 const DIRECTORIES = [
   ...["global", "base", "base/1", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_logical/snapshots"],
   ...["pg_logical/mappings", "pg_multixact", "pg_multixact/members", "pg_multixact/offsets", "pg_notify"],
@@ -13,7 +19,10 @@ const DIRECTORIES = [
   ...["pg_twophase", "pg_xact"],
 ];
 
-/** Creates `directory` with the data's version and control file, because a server does not start without them. */
+/**
+ * Creates `directory` as a skeleton of a data directory. `PG_VERSION` and `pg_control` are copied from
+ * `dataDirectory`, because PostgreSQL does not start without them.
+ */
 export function layOutWithoutWal(dataDirectory: string, directory: string): void {
   mkdirSync(directory, { mode: 0o700 });
   for (const name of DIRECTORIES) mkdirSync(join(directory, name), { mode: 0o700 });
@@ -21,7 +30,9 @@ export function layOutWithoutWal(dataDirectory: string, directory: string): void
     copyFileSync(join(dataDirectory, name), join(directory, name));
 }
 
-/** Data to be thrown away, in place of whatever `directory` holds. */
+/**
+ * Runs `initdb` to create throwaway data in `directory`. Whatever the directory contained is deleted first.
+ */
 export function makeEmptyData(binDirectory: string, directory: string, limit: Limit): Promise<ProgramResult> {
   rmSync(directory, { recursive: true, force: true });
   const options = ["--no-sync", "--no-locale", "--auth=reject", "--wal-segsize=1"];
@@ -31,7 +42,10 @@ export function makeEmptyData(binDirectory: string, directory: string, limit: Li
   });
 }
 
-/** Runs a trial, which needs a control file: that of `dataDirectory`, or else one of data that is made in `scratchDirectory` and removed. */
+/**
+ * Runs a test that needs a control file. The test gets `dataDirectory` if that contains data. Otherwise it
+ * gets throwaway data, which is created in `scratchDirectory` and removed afterwards.
+ */
 export async function withAnyData<T>(
   {
     binDirectory,
@@ -50,14 +64,18 @@ export async function withAnyData<T>(
 }
 
 /**
- * PostgreSQL writes its options after it has its memory, log and sockets, and only then reads its data. If it ends before that, the
- * configuration or the host is the reason, and other data would not help.
+ * Checks whether the last start got as far as reading the data. PostgreSQL writes `postmaster.opts` after it
+ * has set up its memory, log and sockets, and only then reads its data. If it exits earlier, the cause is the
+ * configuration or the host, and replacing the data would not help.
  */
 export function hasReachedData(directory: string): boolean {
   return existsSync(optionsFile(directory));
 }
 
-/** Call it before a start, so that `hasReachedData` is about that one. */
+/**
+ * Removes `postmaster.opts`. Call this before a start, so that `hasReachedData` refers to that start and not
+ * to an earlier one.
+ */
 export function forgetReachedData(directory: string): void {
   rmSync(optionsFile(directory), { force: true });
 }

@@ -1,14 +1,23 @@
-/** A configuration file with all that it includes, as one text that means the same in any directory. Files may have any encoding, so it is Latin-1. */
+/**
+ * Reads a PostgreSQL configuration file and inlines all files that it includes, so that the resulting text
+ * means the same in any directory. The files may have any encoding, so they are read as Latin-1, which
+ * preserves every byte.
+ */
 import { readdir, readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 
 const INCLUDE =
   /^\s*(include(?:_if_exists|_dir)?)(?:\s*=\s*|\s+|(?='))(?:'((?:[^'\\]|\\.|'')*)'|([^\s#']+))\s*(?:#.*)?$/is;
-/** As in PostgreSQL, which rejects a file that goes deeper. */
+/**
+ * The maximum nesting depth of includes. PostgreSQL has the same limit, and rejects a file that nests deeper.
+ */
 const DEPTH_MAX = 10;
 
-/** Rejects if the file itself cannot be read. Whether an included one may be missing is for PostgreSQL to say. */
+/**
+ * Returns the text of `file` with its includes inlined, and rejects if `file` itself cannot be read. An
+ * included file that cannot be read becomes a comment, because PostgreSQL decides whether that is an error.
+ */
 export async function readFlatConfig(file: string, depth = 0): Promise<string> {
   const lines: string[] = [];
   for (const line of (await readFile(file, "latin1")).split("\n")) {

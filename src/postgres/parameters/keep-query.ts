@@ -1,11 +1,16 @@
-/** What a server's files say of `wal_keep_size`, which its member raises in a file of its own (`supervisor/parameters/kept-wal.ts`). */
+/**
+ * The SQL that distinguishes the configured `wal_keep_size` from a raised one. A member raises
+ * `wal_keep_size` in a separate file while another member needs more WAL
+ * (`supervisor/parameters/kept-wal.ts`).
+ */
 
-/** In the supervisor's directory. */
+/** The name of the file, in the supervisor's state directory, that raises `wal_keep_size`. */
 export const KEPT_WAL_FILE = "kept-wal.conf";
 
 /**
- * PostgreSQL reads `postgresql.auto.conf` last, so a value of ALTER SYSTEM is raised by a line behind it. ALTER SYSTEM rewrites that file
- * without comments, so the sign of the value marks the line.
+ * The prefix that identifies guacamole's raised value in `postgresql.auto.conf`. PostgreSQL reads that file
+ * last, so a value from ALTER SYSTEM can be raised only by a later line in the same file. ALTER SYSTEM drops
+ * comments when it rewrites the file, so the line is recognized by the plus sign of its value.
  */
 export const RAISED_SIGN = "+";
 export const RAISING_LINE = new RegExp(`^wal_keep_size = '[${RAISED_SIGN}]\\d+MB'.*\\n`, "m");
@@ -13,23 +18,38 @@ export const RAISING_LINE = new RegExp(`^wal_keep_size = '[${RAISED_SIGN}]\\d+MB
 const IS_OWN_FILE = `sourcefile LIKE '%.guacamole/${KEPT_WAL_FILE}'`;
 const IS_AUTO_FILE = "sourcefile LIKE '%/postgresql.auto.conf'";
 
-/** Of a row of `pg_file_settings`. */
+/**
+ * An SQL condition on a row of `pg_file_settings`: the row is a line with which guacamole raises
+ * `wal_keep_size`.
+ */
 export const IS_RAISING = `(name = 'wal_keep_size' AND (${IS_OWN_FILE} OR ${IS_AUTO_FILE} AND setting LIKE '${RAISED_SIGN}%MB'))`;
 
-/** Of a row of `pg_settings`. */
+/**
+ * An SQL condition on a row of `pg_settings`: the row is `wal_keep_size`, and guacamole's raised value is in
+ * effect.
+ */
 export const IS_RAISED = `coalesce(name = 'wal_keep_size' AND (${IS_OWN_FILE}
   OR ${IS_AUTO_FILE} AND EXISTS (SELECT FROM pg_file_settings WHERE ${IS_AUTO_FILE} AND ${IS_RAISING})), false)`;
 
-/** The lines that set it, in the order in which PostgreSQL reads them. A number without a unit is in megabytes. */
+/**
+ * A subquery for the lines that set `wal_keep_size`, without guacamole's raising lines. `seqno` is the order
+ * in which PostgreSQL reads them. A number without a unit is in megabytes.
+ */
 const LINES = `(
   SELECT seqno, sourcefile, round(coalesce(substring(setting FROM '^\\s*([0-9]+(?:[.][0-9]+)?)')::numeric, 0)
     * 1024 ^ (coalesce(array_position(ARRAY['B', 'kB', 'MB', 'GB', 'TB'], substring(setting FROM '([kMGT]?B)\\s*$')), 3) - 3))::bigint AS megabytes
   FROM pg_file_settings WHERE lower(name) = 'wal_keep_size' AND NOT ${IS_RAISING}) AS line`;
 
-/** The line that counts while it is not raised. There always is one: guacamole's default. */
+/**
+ * The end of a query that selects the line which sets `wal_keep_size` when it is not raised. Such a line
+ * always exists, because guacamole writes a default.
+ */
 export const CONFIGURED_LINE = `FROM ${LINES} ORDER BY seqno DESC LIMIT 1`;
 
-/** One row, as `KeepSettings`. The files are read only while it is raised, or set by ALTER SYSTEM, which may not be reloaded yet. */
+/**
+ * Returns one row of type `KeepSettings`. The query reads the configuration files only if `wal_keep_size` is
+ * raised, or comes from ALTER SYSTEM, whose latest value may not be reloaded yet.
+ */
 export const KEEP_QUERY = `
   SELECT
     (CASE WHEN ${IS_RAISED} THEN coalesce((SELECT megabytes ${CONFIGURED_LINE}), 0)

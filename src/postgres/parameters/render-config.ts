@@ -6,14 +6,19 @@ import { type MemberFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../con
 import { heldLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
 
 /**
- * PostgreSQL's configuration, as far as guacamole owns it, from what was agreed: pure text from values.
+ * Renders PostgreSQL's configuration file and command line from a member's `ManagedSettings`. The functions
+ * only produce text, and write no files.
  *
- * Our `postgresql.conf` lies outside the data directory. It sets defaults, includes the base file (the data directory's
- * own `postgresql.conf`, with the guard) and then sets what is ours. What must not be overridden by ALTER SYSTEM and needs a
- * restart anyway goes on the command line; what must be changeable by a reload is taken out of `postgresql.auto.conf`.
+ * guacamole's `postgresql.conf` lies outside the data directory. It sets defaults, includes the base file
+ * (the data directory's own `postgresql.conf`, which has the guard against `pg_ctl start`), sets the
+ * parameters of the spec, and finally sets the parameters that guacamole manages.
+ *
+ * ALTER SYSTEM must never override a parameter that guacamole manages. Managed parameters that need a restart
+ * anyway go on the command line. Managed parameters that a reload must be able to change go into the file,
+ * and are removed from `postgresql.auto.conf`.
  */
 
-/** Where the files are that the configuration names. */
+/** The paths that the configuration refers to, and the facts about this host that it depends on. */
 export interface ConfigPlaces {
   readonly dataDirectory: string;
   readonly configFile: string;
@@ -22,31 +27,52 @@ export interface ConfigPlaces {
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
-  /** Lists of revoked certificates; null: there are none. Where PostgreSQL cannot read it, it does not start. */
+  /**
+   * The file with the certificate revocation lists, or null if there are none. PostgreSQL does not start if
+   * it cannot read this file.
+   */
   readonly revocationsFile: string | null;
-  /** Those of the walreceiver. Its key has a name of its own, so that a pledge can take it away. */
+  /**
+   * The TLS files of the WAL receiver. Its key has a separate file name, so that a pledge can remove that
+   * name and keep the receiver from connecting.
+   */
   readonly upstreamFiles: MemberFiles;
   readonly major: number;
-  /** Old WAL files are kept as hard links, so PostgreSQL must not use them again. Absent: none are. */
+  /**
+   * True while old WAL files are retained as hard links, so that PostgreSQL must not recycle them. Absent
+   * means false.
+   */
   readonly keepsOldWal?: boolean;
-  /** As `suitsSyncfs` has found. Absent: PostgreSQL syncs each file. */
+  /**
+   * True if `suitsSyncfs` has found that crash recovery should use `syncfs`. Otherwise PostgreSQL syncs each
+   * file.
+   */
   readonly prefersSyncfs?: boolean;
-  /** It raises `wal_keep_size` for other members, or is empty. Absent: this server is no member's. */
+  /**
+   * The included file that raises `wal_keep_size` for other members, and is empty otherwise. Absent for a
+   * server that does not belong to a member.
+   */
   readonly keptWalFile?: string;
-  /** It has the default of `wal_buffers` for the present start, or is empty. Absent: this server is no member's. */
+  /**
+   * The included file with the default of `wal_buffers` for the current start. The file may be empty. Absent
+   * for a server that does not belong to a member.
+   */
   readonly walBuffersFile?: string;
-  /** Included in place of a base file that PostgreSQL rejects. */
+  /** The file to include instead of the base file while PostgreSQL rejects the base file. */
   readonly baseStandIn?: string | null;
-  /** The base file's `dynamic_library_path`, while workers are held. */
+  /**
+   * The `dynamic_library_path` that the base file sets. It is needed only while subscription workers are kept
+   * from starting (`holdsWorkers`).
+   */
   readonly baseLibraryPath?: string | null;
-  /** The system users that may be PostgreSQL's superuser over the Unix socket. */
+  /** The system users that may log in as PostgreSQL's superuser over the Unix socket. */
   readonly superuserSystemUsers: readonly string[];
 }
 
-/** Changes whenever the same settings render to other files. */
+/** A part of the settings hash. It must change whenever the same settings render to different files. */
 const RENDER_VERSION = 2;
 
-/** Names the settings a configuration was rendered from. */
+/** Returns a hash that identifies the settings from which a configuration was rendered. */
 export function hashSettings(settings: ManagedSettings): string {
   const { memberName, clusterId, listenAddresses, port, socketDirectory, upstream, synchronousStandbyNames } =
     settings;
@@ -60,7 +86,8 @@ export function hashSettings(settings: ManagedSettings): string {
     socketDirectory,
     upstream === null ? null : [upstream.host, upstream.port],
     synchronousStandbyNames === null ? null : [synchronousStandbyNames.k, synchronousStandbyNames.names],
-    // Without any it stays the hash that a supervisor of an older release makes.
+    // Optional settings are hashed only if they are present. Without them, the hash equals the one that a
+    // supervisor of an older release computes.
     ...(settings.parameters === undefined ? [] : [["parameters", sortedParameters(settings)]]),
     ...(settings.toleratesAlterSystem === true ? ["alter-system"] : []),
     ...(settings.memberIds === undefined ? [] : [["members", settings.memberIds]]),
@@ -76,7 +103,8 @@ export function hashSettings(settings: ManagedSettings): string {
       ? []
       : [["logical", settings.logical.slotName, settings.logical.awaitedSlots]]),
   ]);
-  // Absent in releases that knew no rules: the same settings keep the same name.
+  // Releases without configurable `pg_hba.conf` rules have no `access`, so it is appended only if present.
+  // The same settings then have the same hash in all releases.
   const canonical = access === undefined ? others : `${others.slice(0, -1)},${accessText(access)}]`;
   return createHash("sha256").update(canonical).digest("hex").slice(0, 16);
 }
@@ -91,7 +119,10 @@ function lateText({ ms, restoreCommand, untilMs }: LateReplay): string {
 
 const accessTexts = new WeakMap<AccessLines, string>();
 
-/** Of thousands of lines the text is made once: a name is asked for at each look. */
+/**
+ * Serializes the access rules for the hash. The text is cached, because there can be thousands of lines and
+ * the hash is computed at each of the member's checks.
+ */
 function accessText(access: AccessLines): string {
   const known = accessTexts.get(access);
   if (known !== undefined) return known;
@@ -100,14 +131,17 @@ function accessText(access: AccessLines): string {
   return text;
 }
 
-/** What operators want, in the order of its names. */
+/** Returns the parameters that operators have configured, sorted by name. */
 export function sortedParameters({
   parameters = {},
 }: ManagedSettings): readonly (readonly [string, string])[] {
   return Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** Settings that a reload may change. Ours: taken out of `postgresql.auto.conf`. */
+/**
+ * Returns the parameters that guacamole manages and that a reload can change. They are removed from
+ * `postgresql.auto.conf`.
+ */
 function reloadableSettings(
   settings: ManagedSettings,
   places: ConfigPlaces,
@@ -122,7 +156,8 @@ function reloadableSettings(
           ...settings.upstream,
           applicationName: settings.memberName,
           ...places.upstreamFiles,
-          // There PostgreSQL reads which logical slots the upstream has.
+          // Slot synchronization needs a database, in which PostgreSQL queries the logical slots of the
+          // upstream.
           database: slotName === "" ? null : MEMBER_DATABASES[0],
         });
   return [
@@ -133,39 +168,49 @@ function reloadableSettings(
     ["recovery_min_apply_delay", String(settings.late?.ms ?? 0)],
     ["synchronous_standby_names", renderRule(settings.synchronousStandbyNames)],
     ["synchronous_commit", "on"],
-    // By a reload alone, unlike the other files of TLS: there is a list only while something is revoked.
+    // Unlike the other TLS files, the revocation list is set by a reload, because the file exists only while
+    // a certificate is revoked.
     ["ssl_crl_file", places.revocationsFile ?? ""],
     ["ssl_crl_dir", ""],
     ["full_page_writes", "on"],
     ["fsync", "on"],
-    // A crashed primary must not open itself again: commits that nobody acknowledged would become visible.
+    // A crashed primary must not restart by itself, because commits that no standby has acknowledged would
+    // become visible.
     ["restart_after_crash", "off"],
     ["wal_receiver_status_interval", "1s"],
-    // PostgreSQL starts a new receiver only when replay has reached the end, so a stream outlasts every short outage.
-    // On a primary it ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
+    // A standby has a long timeout, so that its stream survives a short outage: PostgreSQL starts a new WAL
+    // receiver only after replay has reached the end of the WAL. On a primary the timeout terminates
+    // subscription workers, whose publisher sends nothing while it skips a large transaction.
     ["wal_receiver_timeout", pace === "alone" ? "60s" : `${STREAM_TIMEOUT_S}s`],
     ["wal_receiver_create_temp_slot", "off"],
-    // For other consumers. A member asks for its own when it connects.
+    // This timeout applies to consumers that are not members. A member requests its own timeout when it
+    // connects.
     ["wal_sender_timeout", "60s"],
-    // A standby that lacks the last WAL cannot take over. The supervisor itself ends the senders that hold up a shutdown.
+    // WAL senders get unlimited time at a shutdown, because a standby that lacks the last WAL cannot be
+    // promoted. The supervisor itself terminates the senders that block a shutdown.
     ...(places.major < 19 ? [] : ([["wal_sender_shutdown_timeout", "-1"]] as const)),
-    // Each try is a line in the log. With nobody to ask there is no hurry; a reload wakes it at once.
+    // Each attempt to connect writes a line to the log. A server without an upstream can retry slowly,
+    // because a reload wakes it at once.
     ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[pace]],
     ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),
     ...(places.major < 16 ? ([["promote_trigger_file", ""]] as const) : []),
-    // Also without logical replication: a slot that the base file names, and that no standby uses, would stop every consumer.
+    // These two are managed even without logical replication. If the base file listed a slot that no standby
+    // uses, every logical consumer would stall.
     ...(places.major < 17
       ? []
       : ([
           ["sync_replication_slots", slotName === "" ? "off" : "on"],
           ["synchronized_standby_slots", settings.logical?.awaitedSlots.join(",") ?? ""],
         ] as const)),
-    // The primary keeps the rows that the copies of its logical slots need.
+    // The feedback makes the primary retain the rows that the standbys' copies of its logical slots need.
     ...(settings.logical === undefined ? [] : ([["hot_standby_feedback", "on"]] as const)),
   ];
 }
 
-/** Settings that need a restart: fixed on the command line, where ALTER SYSTEM does not reach. */
+/**
+ * Returns the managed parameters that are passed on the command line, where ALTER SYSTEM cannot override
+ * them. Changing one takes a restart.
+ */
 function commandLineSettings(
   settings: ManagedSettings,
   places: ConfigPlaces,
@@ -187,7 +232,9 @@ function commandLineSettings(
     ["fsync", "on"],
     ["full_page_writes", "on"],
     ...RECOVERY_TARGETS.map((name) => [name, ""] as const),
-    // On its way there the server does not wait, as a running one would at once after a reload. And it must not open itself there.
+    // A delayed standby replays up to the target time without its delay. The zero delay is on the command
+    // line, because a running server would apply a value from a file at the next reload, before it has the
+    // target. At the target the server must pause, and not promote itself.
     ...(settings.late?.untilMs === undefined
       ? []
       : ([
@@ -198,12 +245,18 @@ function commandLineSettings(
   ];
 }
 
-/** On its command line PostgreSQL knows no names of time zones yet, such as Z. */
+/**
+ * Formats a time with a numeric offset, because PostgreSQL does not know time zone names such as `Z` yet when
+ * it parses its command line.
+ */
 function timestamp(wallMs: number): string {
   return new Date(wallMs).toISOString().replace("T", " ").replace("Z", "+00:00");
 }
 
-/** Left over from a restore, one of these would end a standby's recovery, or its start. */
+/**
+ * These parameters are always cleared. One that is left over from a restore would end a standby's recovery,
+ * or keep it from starting.
+ */
 const RECOVERY_TARGETS = [
   "recovery_target",
   "recovery_target_lsn",
@@ -212,7 +265,7 @@ const RECOVERY_TARGETS = [
   "recovery_target_xid",
 ] as const;
 
-/** What the base file may change: it is included after these. */
+/** guacamole's defaults. The base file is included after them, so it can override them. */
 export const DEFAULTS: readonly (readonly [string, string])[] = [
   ["wal_level", "replica"],
   ["max_wal_senders", "10"],
@@ -222,7 +275,7 @@ export const DEFAULTS: readonly (readonly [string, string])[] = [
   ["password_encryption", "scram-sha-256"],
 ];
 
-/** Every setting that is ours, by its name in lower case. */
+/** Returns the value of every parameter that guacamole manages, by lower-case name. */
 export function ownedSettings(settings: ManagedSettings, places: ConfigPlaces): ReadonlyMap<string, string> {
   return new Map([
     ["data_directory", places.dataDirectory],
@@ -231,13 +284,16 @@ export function ownedSettings(settings: ManagedSettings, places: ConfigPlaces): 
   ]);
 }
 
-/** What `postgresql.auto.conf` must not say: what is ours, and what operators want of guacamole, unless they tolerate it. */
+/**
+ * Returns the parameters that `postgresql.auto.conf` must not set: the ones that guacamole manages, and the
+ * ones in the spec unless the spec tolerates ALTER SYSTEM.
+ */
 export function settledSettings(settings: ManagedSettings, places: ConfigPlaces): ReadonlySet<string> {
   const wanted = settings.toleratesAlterSystem === true ? [] : Object.keys(settings.parameters ?? {});
   return new Set([...ownedSettings(settings, places).keys(), ...wanted]);
 }
 
-/** Arguments for `postgres`, without the program's name. */
+/** Returns the arguments for `postgres`, without the program name. */
 export function renderCommandLine(settings: ManagedSettings, places: ConfigPlaces): readonly string[] {
   return [
     "-D",
@@ -246,7 +302,7 @@ export function renderCommandLine(settings: ManagedSettings, places: ConfigPlace
   ];
 }
 
-/** The text of our `postgresql.conf`. */
+/** Renders guacamole's `postgresql.conf`. */
 export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPlaces): string {
   const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
   const include = (file?: string) =>
@@ -274,13 +330,15 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     line(["data_directory", places.dataDirectory]),
     line(["hba_file", places.hbaFile]),
     line(["ident_file", places.identFile]),
-    // Also on the command line. If the base file's guard had the last word, PostgreSQL would log an error at each reload.
-    // And so it marks a change as a pending restart.
+    // These three are also on the command line. They are repeated to override the start guard in the base
+    // file, which would make PostgreSQL log an error at each reload. The lines also let PostgreSQL report a
+    // change of them as a pending restart.
     line(["listen_addresses", settings.listenAddresses]),
     line(["port", String(settings.port)]),
     line(["unix_socket_directories", settings.socketDirectory]),
     ...reloadableSettings(settings, places).map(line),
-    // Only for a moment, so it is not among those that are taken out of `postgresql.auto.conf`.
+    // This value is set only briefly, so it is not among the parameters that are removed from
+    // `postgresql.auto.conf`.
     ...(settings.holdsWorkers === true
       ? [line([LIBRARY_PATH, heldLibraryPath(places.configFile, libraryPath)])]
       : []),
@@ -293,7 +351,7 @@ function renderRule(rule: ManagedSettings["synchronousStandbyNames"]): string {
   return rule === null ? "" : renderSynchronousStandbyNames(rule.k, rule.names);
 }
 
-/** A value for `postgresql.conf`. */
+/** Quotes and escapes a value for `postgresql.conf`. */
 export function quoteSetting(value: string): string {
   return `'${value.replaceAll("\\", "\\\\").replaceAll("'", "''")}'`;
 }

@@ -1,20 +1,23 @@
 /**
- * The capacity without which PostgreSQL does not start on a data directory: for its replication slots, the progress of its subscriptions,
- * and its prepared transactions. A new configuration with less is refused, and one that is in place already is raised.
+ * Finds the minimum parameter values that PostgreSQL needs to start on a data directory, given its
+ * replication slots, its replication origins (the progress of subscriptions) and its prepared transactions. A
+ * new configuration with lower values is refused. Lower values that are already in the files are raised on
+ * the command line.
  *
- * @see `StartupReplicationSlots`, `StartupReplicationOrigin` and `RecoverPreparedTransactions` in PostgreSQL's source
+ * @see `StartupReplicationSlots`, `StartupReplicationOrigin` and `RecoverPreparedTransactions` in
+ * PostgreSQL's source
  */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { decodesOnDemand } from "../../cluster/replication/logical-slots.ts";
 import { askProgram } from "../../system/program.ts";
 
-/** The least value of a parameter. */
+/** The minimum value that the data requires for one parameter. */
 export interface Requirement {
   readonly name: string;
   readonly least: string;
   readonly isMet: (value: string) => boolean;
-  /** Names the objects that require it. */
+  /** A message that states the minimum, and names the objects that require it. */
   readonly why: string;
 }
 
@@ -23,17 +26,26 @@ interface Slot {
   readonly isLogical: boolean;
 }
 
-/** Of `ReplicationSlotOnDisk`: a head of four words, the name, the database and how long the slot is to last. */
+/**
+ * The layout of a slot's `state` file (`ReplicationSlotOnDisk`): a header of four 32-bit words, then the
+ * slot's name, its database OID and its persistency.
+ */
 const HEAD_BYTES = 16;
 const NAME_BYTES = 64;
 const STATE_BYTES = HEAD_BYTES + NAME_BYTES + 8;
 const PERSISTENT = 0;
-/** Of `replorigin_checkpoint`: a word before its entries, and one after. */
+/**
+ * The layout of `replorigin_checkpoint`: one entry for each origin, with one 32-bit word before the entries
+ * and one after them.
+ */
 const ORIGIN_BYTES = 16;
 const AROUND_ORIGINS_BYTES = 8;
 const NAMED_MAX = 5;
 
-/** The least values with which this data starts. A parameter may be named more than once. */
+/**
+ * Returns the minimum values with which PostgreSQL starts on this data directory. A parameter may occur more
+ * than once.
+ */
 export function requiredCapacity(dataDirectory: string, major: number): readonly Requirement[] {
   const slots = slotsIn(dataDirectory);
   const logical = slots.filter(({ isLogical }) => isLogical);
@@ -72,12 +84,15 @@ function listed(slots: readonly Slot[]): string {
   return `${names.join(", ")}${slots.length > NAMED_MAX ? ` and ${slots.length - NAMED_MAX} more` : ""}`;
 }
 
-/** Arguments of `postgres` that raise the parameters that are too low in its files. */
+/**
+ * Returns the `postgres` arguments that raise the parameters whose values in the configuration files are too
+ * low for the data.
+ */
 export async function renderRequiredCapacity(options: {
   readonly binDirectory: string;
   readonly dataDirectory: string;
   readonly major: number;
-  /** As `renderCommandLine` has it. */
+  /** The server's arguments, as `renderCommandLine` returns them. */
   readonly commandLine: readonly string[];
 }): Promise<readonly string[]> {
   const { binDirectory, dataDirectory, major, commandLine } = options;
@@ -85,14 +100,15 @@ export async function renderRequiredCapacity(options: {
   for (const { name, least, isMet } of requiredCapacity(dataDirectory, major)) {
     const command = [join(binDirectory, "postgres"), ...commandLine, "-C", name];
     const asked = raised.has(name) ? null : await askProgram(command);
-    // Files that cannot be read: the start itself says why.
+    // If PostgreSQL cannot read the configuration files, nothing is raised, and the start itself reports the
+    // error.
     const value = asked?.ok === true ? asked.value.stdout.trim() : raised.get(name);
     if (value !== undefined && !isMet(value)) raised.set(name, least);
   }
   return [...raised].flatMap(([name, value]) => ["-c", `${name}=${value}`]);
 }
 
-/** Those that outlast a start. */
+/** Returns the persistent replication slots in a data directory. */
 export function slotsIn(dataDirectory: string): readonly Slot[] {
   const directory = join(dataDirectory, "pg_replslot");
   return namesIn(directory).flatMap((name) => {

@@ -1,3 +1,7 @@
+/**
+ * The SQL queries with which a member reads its server's parameters, pending restarts, unused replication
+ * slots and archiver state.
+ */
 import type { ArchiverReport } from "../../cluster/backup/archive.ts";
 import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
@@ -8,13 +12,20 @@ import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
 import { CONFIGURED_LINE, IS_RAISED, IS_RAISING } from "./keep-query.ts";
 
-/** Of the roles and databases with a value of their own. */
+/** The maximum number of ALTER ROLE and ALTER DATABASE overrides that are listed for one parameter. */
 const NAMED_MAX = 20;
 
-/** What the supervisor raises on the command line, if the data needs more than the files say (`standby-limits.ts`, `kept-in-use.ts`). */
+/**
+ * The parameters that the supervisor raises on the command line if the data needs more than the configuration
+ * files set (`standby-limits.ts`, `required-capacity.ts`).
+ */
 const RAISED = [...STANDBY_LIMITS, "wal_level", "max_replication_slots", "max_active_replication_origins"];
 
-/** Of a row of `pg_settings` among these: what the files say. Fewer WAL senders are never started. */
+/**
+ * An SQL expression for a `pg_settings` row of one of the `RAISED` parameters: the value that the
+ * configuration files set. A `max_wal_senders` below `WAL_SENDERS_MIN` counts as that minimum, because no
+ * server is started with less.
+ */
 const IN_FILES = `(
   SELECT CASE
     WHEN pg_settings.vartype <> 'integer' THEN lower(value)
@@ -26,9 +37,12 @@ const IN_FILES = `(
   ), pg_settings.boot_val) AS value)`;
 
 /**
- * Of a row of `pg_settings`. PostgreSQL keeps the mark of a value that was taken out of the files again before it was ever in effect. Its
- * mark says nothing about the command line: most of that is guacamole's own, but what was raised there waits while the files differ.
- * So does the place where the server listens, if guacamole's own file has another.
+ * An SQL condition on a row of `pg_settings`: the parameter waits for a restart. PostgreSQL's
+ * `pending_restart` is not enough:
+ * - It stays set if a value is removed from the files again before it ever took effect.
+ * - It is meaningless for values from the command line, most of which guacamole manages. A value that was
+ *   raised there is pending while the files differ from it. A listen address, port or socket directory is
+ *   pending if guacamole's own file has another value.
  */
 const IS_PENDING = `(CASE
   WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
@@ -39,24 +53,38 @@ const IS_PENDING = `(CASE
     WHERE file.name = pg_settings.name AND file.sourcefile = current_setting('config_file') AND file.setting <> pg_settings.setting)
   ELSE false END)`;
 
-/** Of a row of `pg_settings`. */
+/**
+ * An SQL expression for a row of `pg_settings`: the number of prepared transactions for
+ * `max_prepared_transactions`, and null for other parameters.
+ */
 const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
 
-/** Of a row of `pg_settings`. Below what this session has set may lie a value of its role or database, and not the server's. */
+/**
+ * An SQL expression for the source of a row of `pg_settings`. If this session has set the parameter, its
+ * `reset_val` is reported. That value may come from ALTER ROLE or ALTER DATABASE instead of the server's
+ * configuration, and then the source is `user`.
+ */
 const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
   SELECT FROM own WHERE own.name = lower(pg_settings.name)
     AND coalesce(role, session_user) = session_user AND coalesce(database, current_database()) = current_database()
   ) THEN 'user' ELSE source END`;
 
-/** Those before a dot, in the names of the loaded libraries' parameters. */
+/**
+ * A subquery for the prefixes (the part before the dot) of the parameters that the loaded libraries define.
+ */
 export const PREFIXES = `(SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
   FROM pg_settings WHERE name LIKE '%.%')`;
 
 /**
- * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
- * PostgreSQL has it by itself. What this session has set for itself is read as it was before, and so are keepalives, which a Unix
- * socket shows as 0, and a `wal_keep_size` that is raised for members. Roles and databases may have values
- * of their own, thousands of them: the first few of each parameter are named.
+ * Reads a server's parameters: the ones named in `$1` (a JSON list of lower-case names, or null for all), and
+ * every parameter that does not have PostgreSQL's default.
+ *
+ * Three kinds of values are corrected. Parameters that this session has set are reported with their
+ * `reset_val`. So are the TCP parameters, which read as 0 over a Unix socket. A `wal_keep_size` that is
+ * raised for other members is reported with its configured value.
+ *
+ * Thousands of roles and databases may override a parameter, so only the first few overrides of each
+ * parameter are listed.
  *
  * @see https://www.postgresql.org/docs/current/view-pg-settings.html
  */
@@ -114,8 +142,12 @@ export interface SettingsRow {
 }
 
 /**
- * A file that waits for the archive, and was refused or has waited for two minutes in which no other was taken. The statistics alone do not
- * tell: they count nothing for a command that hangs or is not installed, and keep a failure when archiving has long been turned off.
+ * An SQL expression for a WAL file whose archiving has failed or stalled. The file has a `.ready` status
+ * file, and either the last attempt on it failed, or it has waited for two minutes in which no other file was
+ * archived.
+ *
+ * `pg_stat_archiver` alone is not enough. It counts no failure for a command that hangs or is not installed,
+ * and it still shows a failure long after archiving was turned off.
  */
 export const ARCHIVE_FAILURE = `CASE WHEN current_setting('archive_mode') <> 'off' AND NOT pg_is_in_recovery() THEN (
   SELECT json_build_object('wal', wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint, 'isStalled', NOT is_refused)
@@ -125,13 +157,18 @@ export const ARCHIVE_FAILURE = `CASE WHEN current_setting('archive_mode') <> 'of
     AND (is_refused OR greatest(modification, last_archived_time, pg_postmaster_start_time()) < now() - interval '2 minutes')
   ORDER BY is_refused DESC, wal LIMIT 1) END`;
 
-/** So many slots are named. */
+/** The maximum number of inactive replication slots that are listed. */
 const SLOTS_MAX = 5;
 
 /**
- * What waits for a start; the replication slots that WAL is kept for although nobody uses them, and those that are lost; what makes
- * sessions read-only; and of the limits that a standby shares with its primary (names in `$1`, as a JSON list), what the server runs with and
- * what its files say. The files are read only where one of them waits.
+ * Reads the following from a server, in one row:
+ * - The parameters that wait for a restart.
+ * - The inactive replication slots that retain WAL, and the lost slots.
+ * - The settings that make sessions read-only.
+ * - A failure of WAL archiving.
+ * - The running and the configured value of each limit that a standby shares with its primary. `$1` has their
+ *   names as a JSON list. The configuration files are read only for a limit that is pending or set on the
+ *   command line.
  */
 export const PENDING_QUERY = `
   SELECT
@@ -163,8 +200,11 @@ export type PendingRow = Pick<
 >;
 
 /**
- * What the archiver says of itself. No row where nothing is archived, or where every member archives all that it receives. The file that
- * it took last may be a backup's label or inherited WAL, so the marks of the primary's own timeline count first.
+ * Reads the state of the archiver. It returns no row if `archive_mode` is `off`, or `always` (every member
+ * archives all WAL that it receives).
+ *
+ * `last_archived_wal` may be a backup history file or WAL of an earlier timeline, so the newest `.done` file
+ * of the primary's own timeline takes precedence.
  */
 export const ARCHIVER_QUERY = `
   WITH marks AS (SELECT name COLLATE "C" FROM pg_ls_archive_statusdir()), taken AS (

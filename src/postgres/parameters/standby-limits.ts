@@ -1,7 +1,9 @@
 /**
- * PostgreSQL refuses to start as a standby if its configuration has less of some parameters than the primary that wrote its data. Every
- * server here starts as a standby. So if the files have less, the command line has what the data needs, and the lower value stays
- * pending.
+ * Raises the limits that a standby shares with its primary, such as `max_connections`.
+ *
+ * PostgreSQL refuses to start as a standby if one of these limits is lower than on the primary that wrote its
+ * data, and guacamole starts every server as a standby. So if the configuration files have a lower value, the
+ * value that the data needs is passed on the command line, and the lower value remains a pending restart.
  *
  * @see https://www.postgresql.org/docs/current/hot-standby.html#HOT-STANDBY-ADMIN
  */
@@ -16,7 +18,7 @@ import {
 import { askProgram } from "../../system/program.ts";
 import { withoutGuard } from "../adopt/start-guard.ts";
 
-/** The minimum values, by the control file. */
+/** The minimum value of each limit, as the control file records it. */
 export type StandbyLimits = Readonly<Record<StandbyLimit, number>>;
 
 /** PostgreSQL's defaults. */
@@ -29,8 +31,8 @@ const BUILT_IN: StandbyLimits = {
 };
 
 /**
- * The minimum values for a start: what the data needs, and enough WAL senders. Without `data` (for a restart in place) only the
- * senders.
+ * Returns the minimum limits for a start: the ones that the data needs, and at least `WAL_SENDERS_MIN` WAL
+ * senders. Without `data`, as for a restart in place, only the WAL senders have a minimum.
  */
 export function neededLimits(data?: StandbyLimits): StandbyLimits {
   const none = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, 0])) as StandbyLimits;
@@ -38,11 +40,13 @@ export function neededLimits(data?: StandbyLimits): StandbyLimits {
   return { ...others, max_wal_senders: Math.max(senders, WAL_SENDERS_MIN) };
 }
 
-/** Arguments of `postgres` that raise values that are too low in the files. */
+/**
+ * Returns the `postgres` arguments that raise the limits whose values in the configuration files are too low.
+ */
 export async function renderRaisedLimits(options: {
   readonly binDirectory: string;
   readonly dataDirectory: string;
-  /** As in `renderCommandLine`. */
+  /** The server's arguments, as `renderCommandLine` returns them. */
   readonly commandLine: readonly string[];
   readonly settings: ManagedSettings;
   readonly needed: StandbyLimits;
@@ -55,7 +59,8 @@ export async function renderRaisedLimits(options: {
   const raised = await Promise.all(
     doubtful.map(async (name) => {
       const asked = await askProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
-      // If the files cannot be read, the start itself reports it.
+      // If PostgreSQL cannot read the configuration files, nothing is raised, and the start itself reports
+      // the error.
       const isLess = asked.ok && Number(asked.value.stdout.trim()) < needed[name];
       return isLess ? ["-c", `${name}=${needed[name]}`] : [];
     }),
@@ -63,7 +68,10 @@ export async function renderRaisedLimits(options: {
   return raised.flat();
 }
 
-/** The parameters that these files may set too low. To be certain, PostgreSQL must be asked, which takes a program. */
+/**
+ * Returns the limits that these configuration texts may set too low. Only `postgres -C` can give a certain
+ * answer, and this check avoids running it for the other limits.
+ */
 export function doubtfulLimits(texts: readonly string[], needed: StandbyLimits): readonly StandbyLimit[] {
   const hasMoreFiles = texts.some((text) => /^\s*include/im.test(text));
   return STANDBY_LIMITS.filter((name) => {
@@ -75,7 +83,10 @@ export function doubtfulLimits(texts: readonly string[], needed: StandbyLimits):
   });
 }
 
-/** All values in a file. NaN for one that is not a plain number, which never is enough. */
+/**
+ * Returns every value that a configuration text sets for a limit. A value that is not a plain decimal number
+ * becomes NaN, which never counts as high enough.
+ */
 function valuesOf(name: StandbyLimit, text: string): readonly number[] {
   const line = new RegExp(`^[ \\t]*${name}[ \\t]*(?:=[ \\t]*|[ \\t])('?)([^'#\\n]*)`, "gim");
   return [...text.matchAll(line)].map(([, , value = ""]) =>

@@ -1,11 +1,13 @@
 /**
- * Whether PostgreSQL would start with a configuration, found out beside one that runs, in three steps.
- *
- * `postgres -C` on a parameter that is computed at run time reads all files with PostgreSQL's own checks, loads the preloaded
- * libraries, compares settings with each other and computes the size of the shared memory; it allocates none, and listens
- * nowhere. What needs the host's own resources is compared with what the host has: huge pages and a place for logs, which the
- * running server may hold. The rest is started, small and dry: with next to no memory, in a directory without WAL, where it
- * ends as soon as it looks for its data.
+ * Tests whether PostgreSQL would start with a new configuration, without disturbing the running server. The
+ * test has three steps:
+ * 1. `postgres -C` is asked for a parameter that is computed at run time. PostgreSQL then validates all
+ *    files, loads the preloaded libraries, checks the settings against each other and computes the size of
+ *    the shared memory. It allocates no shared memory, and listens nowhere.
+ * 2. Resources that the running server may be using are compared with what the host has, instead of being
+ *    acquired: huge pages and the log directory.
+ * 3. A dry start covers the rest. A server with almost no memory is started in a directory without WAL, where
+ *    it exits as soon as it turns to its data.
  *
  * @see https://www.postgresql.org/docs/current/app-postgres.html (`-C`)
  */
@@ -28,23 +30,24 @@ import { requiredCapacity } from "./required-capacity.ts";
 const TRIAL_DEADLINE_MS = 8_000;
 const MEGABYTE = 2 ** 20;
 
+/** The inputs of one configuration test. */
 export interface Trial {
   readonly binDirectory: string;
   readonly settings: ManagedSettings;
-  /** Of the real server. */
+  /** The paths of the real server. */
   readonly places: ConfigPlaces;
-  /** Made anew and removed. */
+  /** A temporary directory, which the test creates and removes. */
   readonly trialDirectory: string;
-  /** Parameters with which the server has started; null: that is not known. */
+  /** The parameters with which the real server was started, or null if they are unknown. */
   readonly started: Parameters | null;
 }
 
 interface TrialUnderWay extends Trial {
-  /** All of it takes no longer than whoever asked waits. */
+  /** Aborts the whole test in time, so that it takes no longer than the requester waits. */
   readonly signal: AbortSignal;
 }
 
-/** The error is what PostgreSQL said. */
+/** Runs the test. The error says why PostgreSQL would not start, usually in PostgreSQL's own words. */
 export async function tryConfiguration(options: Trial): Promise<Result<null, string>> {
   const { trialDirectory, places, settings } = options;
   const trial = { ...options, signal: AbortSignal.timeout(TRIAL_DEADLINE_MS) };
@@ -65,7 +68,7 @@ export async function tryConfiguration(options: Trial): Promise<Result<null, str
   }
 }
 
-/** The same on a host that guacamole has not configured yet, which may have no data. */
+/** Runs `tryConfiguration` on a host that guacamole has not configured yet, and that may have no data. */
 export async function tryUnconfigured(trial: Trial): Promise<Result<null, string>> {
   const { binDirectory, places, trialDirectory } = trial;
   const tried = await withAnyData(
@@ -83,10 +86,13 @@ function commandLineOf(trial: Trial): readonly string[] {
   return renderCommandLine(trial.settings, { ...trial.places, configFile: configFileOf(trial) });
 }
 
-/** No server starts, so nothing is sealed off: the answer is of the configuration as it is wanted. */
+/**
+ * Runs `postgres -C` for one parameter. No server starts, so the configuration needs none of the overrides
+ * that isolate a scratch server, and the value is that of the desired configuration.
+ */
 async function ask(trial: TrialUnderWay, name: string): Promise<Result<string, string>> {
   const { binDirectory, trialDirectory, signal } = trial;
-  // What is said last counts.
+  // These options come last, so they override the earlier ones on the command line.
   const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`, "-c", "lc_messages=C"];
   const command = [join(binDirectory, "postgres"), ...commandLineOf(trial), ...instead, "-C", name];
   const run = await runProgram({ command, signal });
@@ -99,7 +105,10 @@ function whyFailed({ wasCancelled, stderr, message }: ProgramFailure): string {
     : saidOf(stderr) || message;
 }
 
-/** The running server may hold them all: so it is not tried, but counted. */
+/**
+ * Returns why the host has too few huge pages for `huge_pages = on`, or null. The pages are counted instead
+ * of allocated, because the running server may hold all of them.
+ */
 async function whyNoHugePages(trial: TrialUnderWay): Promise<string | null> {
   if (!isOn(trial.settings.parameters?.["huge_pages"])) return null;
   const needed = await ask(trial, "shared_memory_size_in_huge_pages");
@@ -119,7 +128,9 @@ async function whyNoHugePages(trial: TrialUnderWay): Promise<string | null> {
   );
 }
 
-/** Null: there are enough of them, or nobody can say how many are needed. */
+/**
+ * Returns why the host's huge pages are too few, or null if there are enough or the needed number is unknown.
+ */
 export function fitsHugePages(needed: number, had: number): string | null {
   if (!(needed > had)) return null;
   return `huge_pages = on needs ${needed} huge pages, and the host has ${had} (vm.nr_hugepages); huge_pages = try uses them only if there are enough`;
@@ -136,14 +147,19 @@ function kilobytesOf(text: string): number {
   return Number(count) * (KILOBYTES[unit] ?? 0);
 }
 
-/** A collector that cannot open its first file ends the start. It is not tried: its lines would be among the real ones. */
+/**
+ * Returns why the logging collector could not write to `log_directory`, or null. PostgreSQL does not start if
+ * the collector cannot open its first file. Only the permissions are checked, because a real attempt would
+ * write into the real server's log.
+ */
 async function whyNoLog(trial: TrialUnderWay): Promise<string | null> {
   const { parameters = {} } = trial.settings;
   if (parameters["logging_collector"] === undefined && parameters["log_directory"] === undefined) return null;
   const isCollecting = await ask(trial, "logging_collector");
   const directory = await ask(trial, "log_directory");
   if (!isCollecting.ok || !directory.ok || !isOn(isCollecting.value)) return null;
-  // Below the data directory PostgreSQL makes its own; of any other it makes the last part.
+  // PostgreSQL can create a log directory inside the data directory. Of an absolute path it creates only the
+  // last component.
   const place = directory.value;
   if (!isAbsolute(place)) return null;
   try {
@@ -154,7 +170,11 @@ async function whyNoLog(trial: TrialUnderWay): Promise<string | null> {
   }
 }
 
-/** Only of what is changed: a start raises what is too little already, and no other change is to be refused for it. */
+/**
+ * Returns why a changed parameter is too low for the slots, replication origins or prepared transactions in
+ * the data, or null. Unchanged parameters are not checked: the supervisor raises them at the start, and they
+ * must not cause the refusal of an unrelated change.
+ */
 async function whyNoRoomForWhatIsKept(trial: TrialUnderWay): Promise<string | null> {
   const changed = changedNames(trial);
   for (const need of requiredCapacity(trial.places.dataDirectory, trial.places.major)) {
@@ -165,32 +185,41 @@ async function whyNoRoomForWhatIsKept(trial: TrialUnderWay): Promise<string | nu
   return null;
 }
 
-/** Against what the server has started with. */
+/** Returns the parameters whose values differ from those with which the server was started. */
 function changedNames({ settings: { parameters = {} }, started }: Trial): readonly string[] {
   const before = started ?? {};
   return Object.keys({ ...before, ...parameters }).filter((name) => before[name] !== parameters[name]);
 }
 
-/** Not read at the start, and yet nobody gets in where they name what is not there. */
+/**
+ * The parameters for the libraries that sessions load. PostgreSQL does not check them at its start, but
+ * nobody can log in if they name a missing library.
+ */
 const LOADING: ReadonlySet<string> = new Set([
   "dynamic_library_path",
   "local_preload_libraries",
   "session_preload_libraries",
 ]);
 
-/** Whether anything differs from what the server has started with that counts at a start: a dry one takes half a second. */
+/**
+ * Checks whether any changed parameter is one that only a start can test. Otherwise the dry start, which
+ * takes half a second, is skipped.
+ */
 async function countsAtStart(trial: TrialUnderWay): Promise<boolean> {
   const { started, binDirectory, signal } = trial;
   if (started === null) return true;
   const changed = changedNames(trial);
   const contexts = await contextsOf(binDirectory, signal);
-  // Of an extension's nothing is known here.
+  // The context of an extension's parameter is unknown, so the parameter is assumed to need a restart.
   return changed.some((name) => LOADING.has(name) || (contexts.get(name) ?? "postmaster") === "postmaster");
 }
 
 const contextsKnown = new Map<string, ReadonlyMap<string, string>>();
 
-/** When each parameter takes effect, by name in lower case, as these programs say; they are asked once. Empty: they do not say. */
+/**
+ * Returns the context of each parameter by lower-case name, as `postgres --describe-config` lists it. The
+ * result is cached for each `binDirectory`. The map is empty if the program fails.
+ */
 async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
   const known = contextsKnown.get(binDirectory);
   if (known !== undefined) return known;
@@ -207,7 +236,10 @@ async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<Re
   return contexts;
 }
 
-/** What is wanted, but small. The files for TLS are tried too. */
+/**
+ * The overrides that keep the dry start small. `ssl: null` keeps the configured value, so that the TLS files
+ * are tested too.
+ */
 const DRY: ScratchSettings = {
   ssl: null,
   shared_buffers: "16",
@@ -221,8 +253,11 @@ const DRY: ScratchSettings = {
 };
 
 /**
- * It writes down its options once nothing but its data can stop it any more, and then ends, since there is none. Instead of the
- * libraries of the server, which were loaded already, it loads those of sessions: one that is missing lets nobody in.
+ * Starts a small server in the directory without WAL. The test passes if the server writes `postmaster.opts`,
+ * which it does once only its data can still make the start fail.
+ *
+ * `postgres -C` has already loaded `shared_preload_libraries`. So this server preloads the sessions'
+ * libraries instead, because a missing one would prevent every login.
  */
 async function startDry(trial: TrialUnderWay): Promise<Result<null, string>> {
   const { binDirectory, settings, places, trialDirectory, signal } = trial;
@@ -239,11 +274,11 @@ async function startDry(trial: TrialUnderWay): Promise<Result<null, string>> {
     settings: dry,
     signal,
   });
-  // That it ends with an error is its way to end.
+  // A dry start is expected to exit with an error, because it has no data.
   return run.ok || hasReachedData(trialDirectory) ? ok(null) : err(whyFailed(run.error));
 }
 
-/** What sessions load by themselves, as the server itself would name it. */
+/** Returns the libraries that sessions preload, as a value for `shared_preload_libraries`. */
 function sessionLibraries(parameters: Parameters): string {
   const namesIn = (name: string) => namesInSetting(name, parameters[name] ?? "") ?? [];
   const plugins = namesIn("local_preload_libraries").map((name) =>
@@ -253,7 +288,7 @@ function sessionLibraries(parameters: Parameters): string {
   return names.map((name) => `"${name.replaceAll('"', '""')}"`).join(",");
 }
 
-/** Shared memory of which nothing is left for the rest of the host cannot be meant. */
+/** Refuses a configuration whose shared memory exceeds the host's total memory. */
 export function fitsMemory(neededBytes: number, totalBytes: number): Result<null, string> {
   if (!(neededBytes > totalBytes)) return ok(null);
   const inMb = (bytes: number) => `${Math.round(bytes / MEGABYTE)} MB`;
@@ -263,7 +298,10 @@ export function fitsMemory(neededBytes: number, totalBytes: number): Result<null
 const NO_NEWS =
   /^(?:skipping missing configuration file|starting PostgreSQL|listening on|(?:redirecting|ending|Future) log output|database system is shut down)|contains errors$/;
 
-/** Of what the program wrote, the words that say why; without prefixes, and without what it says in any case. */
+/**
+ * Extracts the reason for a failure from PostgreSQL's stderr: the last six messages, without log prefixes,
+ * routine messages and passwords.
+ */
 export function saidOf(stderr: string): string {
   const words = stderr.split("\n").flatMap((line) => {
     const said =

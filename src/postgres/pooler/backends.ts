@@ -1,11 +1,16 @@
-/** Says whose sessions some processes are. */
+/**
+ * Asks the local server which roles some backend processes belong to, and whether a pooler has opened them.
+ */
 import type { Backend } from "../../cluster/pooler/failed-deallocate.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 
 const DEADLINE_MS = 5_000;
 
-/** Those of them that still run. A pooler is known by the name in its certificate, which no client can choose. */
+/**
+ * Returns the sessions among `pids` that still run. A pooler's session is recognized by the name in its
+ * certificate, which no client can choose.
+ */
 export function readBackends(
   server: SuperuserServer,
   home: SuperuserHome,

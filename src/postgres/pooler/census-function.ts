@@ -1,12 +1,21 @@
-/** The function by which a pooler counts a server's connections. Its role may not see the certificates of other sessions. */
+/**
+ * Defines the SQL function with which a pooler counts a server's connections. A `SECURITY DEFINER` function
+ * is needed because the poolers' role may not see the certificates of other sessions.
+ */
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 
 export const CENSUS_SIGNATURE = "public.census()";
 
-/** Of a row of `pg_stat_get_activity`: a pooler has opened it for its clients. */
+/**
+ * An SQL condition on a row of `pg_stat_get_activity`, which is true if a pooler has opened the session for
+ * its clients.
+ */
 export const IS_POOLED = `starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/') AND usesysid IS DISTINCT FROM to_regrole('${POOLER_ROLE}')`;
 
-/** Answers with a `Census`. `reserved_connections` came with 16. */
+/**
+ * Creates the function that returns a `Census` as JSON. The parameter `reserved_connections` exists only
+ * since PostgreSQL 16.
+ */
 export const CREATE_CENSUS_FUNCTION = `
   CREATE OR REPLACE FUNCTION ${CENSUS_SIGNATURE} RETURNS json
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$

@@ -1,9 +1,14 @@
 /**
- * Finds the drivers' failed `DEALLOCATE`s in PostgreSQL's log, in any format and language. Clients choose much of the log's text, so only
- * an error together with its statement counts, and a process id is taken only from where PostgreSQL has put it.
+ * Finds the drivers' failed `DEALLOCATE`s in PostgreSQL's log, in any log format and language. Such a failure
+ * aborts its transaction, and some drivers then report the rollback as a commit.
  *
- * A failure with the transaction id 0 warns and moves no role: nothing had been written here, but a write through a foreign table has no
- * id. Without `%x` the log does not show whether a transaction was open, since the `COMMIT` that ends an aborted one logs nothing.
+ * Clients choose much of the log's text. So a failure is accepted only if the log has both the error and its
+ * statement, and a process id is taken only from the position at which PostgreSQL writes it.
+ *
+ * A failure with the transaction id 0 raises a warning, but moves no role to session pooling. Nothing had
+ * been written locally, but a write through a foreign table has no transaction id. Without `%x` in
+ * `log_line_prefix` the log does not show whether a transaction was open, because the `COMMIT` that ends an
+ * aborted transaction logs nothing.
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
@@ -21,29 +26,40 @@ export const LOG_PARAMETERS = [
 
 export type LogSettings = Pick<ServerSettings, "settings" | "overrides">;
 
-/** A line without these words is passed over. `log_statement` and the like write none of them for a `DEALLOCATE` that works. */
+/**
+ * The text that marks a candidate line in each log format. All other lines are skipped. `log_statement` and
+ * similar settings write none of these texts for a `DEALLOCATE` that succeeds.
+ */
 const SIGNS: Readonly<Record<LogFormat, RegExp>> = {
   stderr: /(?:: {2}| : )DEALLOCATE (?:pdo_stmt|dbdpg)_/g,
   csvlog: /,26000,"/g,
   jsonlog: /"state_code":"26000"/g,
 };
-/** Of one text. A driver that fails does so again. */
+/**
+ * The most candidate lines that are examined in one piece of the log. Skipping the rest is acceptable,
+ * because a driver that fails once fails again.
+ */
 const LINES_MAX = 2_000;
-/** Only the beginning of a line of text is looked at. */
+/** Only this many characters at the start of a stderr or CSV line are parsed. */
 const LINE_CHARS_MAX = 1_000;
 
-/** The statement exactly as PDO and DBD::Pg send it. Both hide its error, while psycopg 3 raises it and so reports no commit. */
+/**
+ * Matches the statement exactly as PDO and DBD::Pg send it. Both drivers hide its error. psycopg 3 raises the
+ * error instead, and so reports no commit.
+ */
 const DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8})$/;
 
-/** Whether `failuresIn` may find any. */
+/** Checks cheaply whether `failuresIn` may find a failure in this text. */
 export function hasSigns(log: string, format: LogFormat): boolean {
   return log.search(SIGNS[format]) !== -1;
 }
 
 /**
- * @param log whole lines.
- * @param prefix `log_line_prefix`
- * @returns one for each process.
+ * Finds the failed `DEALLOCATE`s in a piece of the log.
+ *
+ * @param log complete lines of the log.
+ * @param prefix the value of `log_line_prefix`.
+ * @returns one failure for each process.
  */
 export function failuresIn(log: string, format: LogFormat, prefix: string): readonly LoggedFailure[] {
   const readLine = lineReader(prefix);
@@ -54,7 +70,7 @@ export function failuresIn(log: string, format: LogFormat, prefix: string): read
     const start = log.lastIndexOf("\n", index) + 1;
     end = log.indexOf("\n", index) + 1 || log.length + 1;
     const line = log.slice(start, end - 1);
-    // PostgreSQL begins each further line of a message with a tab.
+    // PostgreSQL starts each continuation line of a message with a tab.
     if (line.startsWith("\t")) continue;
     const failure =
       format === "stderr"
@@ -66,7 +82,10 @@ export function failuresIn(log: string, format: LogFormat, prefix: string): read
   return [...found.values()];
 }
 
-/** The nearest first. With `log_error_verbosity = verbose` one line stands between an error and its statement. */
+/**
+ * Returns the two lines before the offset `start`, the nearest first. Two are needed because with
+ * `log_error_verbosity = verbose` a line with the source location lies between an error and its statement.
+ */
 function linesBefore(log: string, start: number): readonly string[] {
   const lines = log.slice(Math.max(0, start - 2 * LINE_CHARS_MAX), start).split("\n");
   return lines
@@ -75,16 +94,20 @@ function linesBefore(log: string, start: number): readonly string[] {
     .reverse();
 }
 
+/** A parsed line of a log in the stderr format. */
 interface Line {
   readonly pid: number | null;
   /** The transaction id, if the prefix has one. */
   readonly xid: string | undefined;
   readonly text: string;
-  /** The length of the whole line. */
+  /** The length of the line including its prefix. */
   readonly bytes: number;
 }
 
-/** How often the prefix has the role or the database. PostgreSQL writes both as a client sent them, with line breaks, even if it refuses the login. */
+/**
+ * Counts how often the prefix contains the role (`%u`) or the database (`%d`). PostgreSQL writes both names
+ * as a client sent them, including line breaks, even if it refuses the login.
+ */
 function loginNamesIn(prefix: string): number {
   return escapesOf(prefix).filter((name) => name === "u" || name === "d").length;
 }
@@ -93,27 +116,37 @@ function escapesOf(prefix: string): readonly string[] {
   return [...prefix.matchAll(/%-?\d*(.)/gs)].map(([, name = ""]) => name);
 }
 
-/** PostgreSQL cuts each of those names to 63 bytes, and an imitation spends some of them on line breaks and the error's severity. */
+/**
+ * How many bytes of forged log text fit into one role or database name. PostgreSQL truncates each name to 63
+ * bytes, and a forgery spends some of them on line breaks and the error's severity.
+ */
 const IMITATED_BYTES_PER_NAME = 60;
 const LOCATION = /^\w+, prepare\.c:\d+$/;
 
-/** A driver's statement after an error that quotes its name. */
+/**
+ * Returns a failure if the first line is a driver's `DEALLOCATE`, and the error that was logged before it
+ * quotes the prepared statement's name. The lines are given newest first.
+ */
 function ofLines([line, second, third]: readonly (Line | null)[], loginNames: number): LoggedFailure | null {
   const statement = DEALLOCATE.exec(line?.text ?? "")?.[1];
   const error = LOCATION.test(second?.text ?? "") ? third : second;
   if (line == null || statement === undefined || error?.pid !== line.pid) return null;
-  // A colon would be that of a refused login's own message, which makes an imitated line longer than the names are.
+  // A colon would belong to the refused login's own error message. That message would make a forged line
+  // longer than the names, and so defeat the length check below.
   if (!error.text.includes(statement) || error.text.includes(":")) return null;
   if (Buffer.byteLength(error.text) + line.bytes < loginNames * IMITATED_BYTES_PER_NAME) return null;
   return { pid: line.pid, statement, needsSession: loginNames > 0, mayBeHarmless: line.xid === "0" };
 }
 
-/** After the severity. French has the second form. */
+/** Matches the separator between a line's severity and its message. French messages use the second form. */
 const MARKS = /: {2}| : {1,2}/g;
 const MARKS_MAX = 3;
 const SEVERITY = "[^a-z:\\s][^a-z:]{0,19}";
 const TIME = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [\w:+-]+`;
-/** The escapes of `log_line_prefix`. All others write one word, or nothing. */
+/**
+ * The pattern for each escape of `log_line_prefix`. Apart from the names that a client chooses, all other
+ * escapes write one word or nothing.
+ */
 const ESCAPES: Readonly<Record<string, string>> = {
   m: TIME,
   t: TIME,
@@ -127,7 +160,10 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "%": "%",
 };
 
-/** The reader gives null for a line that does not begin as PostgreSQL begins a message. */
+/**
+ * Returns a parser for the lines of a log with this prefix. The parser returns null for a line that does not
+ * start as PostgreSQL starts a message.
+ */
 function lineReader(prefix: string): (line: string) => Line | null {
   const headWith = (chosen: string) => {
     const source = prefix.replace(/%(-?\d*)(.?)|[^%]+/gs, (all, width: string | undefined, name: string) => {
@@ -137,7 +173,8 @@ function lineReader(prefix: string): (line: string) => Line | null {
     });
     return new RegExp(`^${source}${SEVERITY}$`);
   };
-  // An application's name can look like the rest of the prefix. Its shortest and its longest reading then differ.
+  // An application name can imitate the rest of the prefix. The shortest and the longest match of the name
+  // then give different fields, and such fields are not trusted.
   const heads = [headWith(".{0,63}?"), headWith(".{0,63}")];
   const captured = escapesOf(prefix).filter((name) => "pcx".includes(name));
   return (whole) => {
@@ -156,14 +193,21 @@ function lineReader(prefix: string): (line: string) => Line | null {
   };
 }
 
-/** A session's id ends with a dot and the process id in hexadecimal. */
+/**
+ * Parses the value of `%p` or the end of `%c`. A session id ends with a dot and the process id in
+ * hexadecimal.
+ */
 function pidOf(text: string | undefined): number | null {
   if (text === undefined) return null;
   return text.startsWith(".") ? Number.parseInt(text.slice(1), 16) : Number(text);
 }
 
 const QUOTED = '"(?:[^"]|"")+"';
-/** Quotes within a field are doubled, so no text of a client has the client's address, which stands between single ones. */
+/**
+ * Matches a CSV record with SQLSTATE 26000, and captures the process id, the transaction id and the query. A
+ * client's text cannot imitate such a record: quotes within a field are doubled, but the client's address is
+ * enclosed in quotes that are not.
+ */
 const CSV = new RegExp(
   `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){5}(\\d+),[^,]*,26000,${QUOTED},{6}"([^"]+)",`,
 );
@@ -178,12 +222,15 @@ function ofJson(line: string): LoggedFailure | null {
     const { pid, txid, statement } = parseJson(line) as Record<string, unknown>;
     return ofFields(Number(pid), Number(txid), statement);
   } catch {
-    // A full disk leaves half a line, and the next one is appended to it.
+    // The line may be damaged: a full disk leaves half a line, and the next line is appended to it.
     return null;
   }
 }
 
-/** Of an error that says, in any language, that a prepared statement does not exist. */
+/**
+ * Returns a failure if the query is a driver's `DEALLOCATE`. The fields must come from an error with SQLSTATE
+ * 26000, which means in any language that a prepared statement does not exist.
+ */
 function ofFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
   const statement = DEALLOCATE.exec(String(query))?.[1];
   return statement === undefined ? null : { pid, statement, needsSession: false, mayBeHarmless: xid === 0 };
@@ -193,19 +240,25 @@ function settingOf({ settings }: LogSettings, name: string): string {
   return settings.find((each) => each.name === name)?.setting ?? "";
 }
 
-/** `log_line_prefix` */
+/** Returns the value of `log_line_prefix`. */
 export function prefixOf(settings: LogSettings): string {
   return settingOf(settings, "log_line_prefix");
 }
 
-/** Of the levels by type of process (since PostgreSQL 19), that of backends counts, or else the one without a type. */
+/**
+ * Checks whether a log level hides errors. Since PostgreSQL 19 the value may list a level for each process
+ * type. The level of backends applies, or else the level without a type.
+ */
 function isAboveError(levels: string): boolean {
   const [, level = ""] =
     /\bbackend:(\w+)/i.exec(levels) ?? /(?:^|,)[\s"]*(\w+)[\s"]*(?:,|$)/.exec(levels) ?? [];
   return /^(?:log|fatal|panic)$/i.test(level);
 }
 
-/** Why the log does not show the failures, or not whose they are. Null: it does. */
+/**
+ * Returns why the log does not show the failures, or does not show which process had them. Returns null if
+ * the log shows both.
+ */
 export function whyUnlogged(settings: LogSettings): string | null {
   const value = (name: string) => settingOf(settings, name);
   const destination = value("log_destination").toLowerCase();
@@ -218,6 +271,6 @@ export function whyUnlogged(settings: LogSettings): string | null {
   if (value("logging_collector") === "on" && /csvlog|jsonlog/.test(destination)) return null;
   const escapes = escapesOf(prefixOf(settings)).join("");
   if (!/[pc]/.test(escapes)) return "log_line_prefix lacks %p";
-  // Without a time, real lines are short enough to fit into the names of a refused login.
+  // Without a timestamp, real lines are short enough to be forged within the names of a refused login.
   return loginNamesIn(prefixOf(settings)) > 1 && !/[mt]/.test(escapes) ? "log_line_prefix lacks %m" : null;
 }

@@ -1,9 +1,15 @@
-/** Reads the members of groups, as PostgreSQL counts them for `pg_hba.conf`. Any role may. */
+/**
+ * Reads the members of groups in the way that PostgreSQL resolves them for `pg_hba.conf`. The query needs no
+ * privileges.
+ */
 import type { Group, GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
 import { hexOf } from "./login-function.ts";
 import type { Row } from "./pooler-session.ts";
 
-/** Names travel as their bytes, as in a login. */
+/**
+ * Returns the query for the members of these groups. Names are sent as their bytes in hexadecimal, so that
+ * they are read as in a login, without conversion of the encoding.
+ */
 export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
   const hex = names.map((name) => Buffer.from(name).toString("hex")).join(",");
   const isDatabase = "rolname IN (SELECT datname FROM pg_catalog.pg_database)";
@@ -16,7 +22,7 @@ export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
     FROM held JOIN pg_catalog.pg_roles ON oid = id GROUP BY held.name, is_database ORDER BY 1`;
 }
 
-/** Reads the answer to `groupQuery`. */
+/** Parses the result of `groupQuery`. */
 export function parseGroups(asked: GroupsQuestion, rows: readonly Row[]): GroupMembers {
   return { asked, found: rows.map(parseGroup) };
 }
@@ -31,7 +37,10 @@ function textOf(hex: string): string {
   return Buffer.from(hex, "hex").toString();
 }
 
-/** A line break would begin a rule of the name's own making, and a name that is not UTF-8 would be written as another. */
+/**
+ * Checks whether a name can be written into PgBouncer's HBA file. A line break in the name would inject a
+ * rule, and a name that is not UTF-8 would be written as a different name.
+ */
 function canBeWritten(name: string): boolean {
   return !/[\n\r\ufffd]/.test(name);
 }

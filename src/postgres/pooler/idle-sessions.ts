@@ -1,9 +1,12 @@
 import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 
-/** Clients wait meanwhile. */
+/** The deadline is short, because the poolers' clients wait during the query. */
 const DEADLINE_MS = 1_000;
 
-/** Those of these processes of the local server that have no transaction. Rejects if it does not answer. */
+/**
+ * Returns those of `pids` that are idle on the local server, that is, outside any transaction. Rejects if the
+ * server does not answer.
+ */
 export async function idleAmong(
   server: SuperuserServer,
   home: SuperuserHome,

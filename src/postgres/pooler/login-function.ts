@@ -1,4 +1,7 @@
-/** The functions by which PgBouncer learns a client's password hash, and its supervisor why a role is refused (`refusals.ts`). */
+/**
+ * Defines the SQL functions from which PgBouncer gets a client's password hash (its `auth_query`), and the
+ * supervisor gets the reason why a role is refused (`refusals.ts`).
+ */
 
 import { SCRAM_ITERATIONS } from "../../base/scram.ts";
 import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
@@ -6,22 +9,30 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { GROUNDS } from "../../cluster/pooler/refusals.ts";
 
 export const LOGIN_FUNCTION = "public.login";
-/** A primary of release 0.4.0 does not make it. */
+/**
+ * The function that returns why a role is refused. A primary of release 0.4.0 does not create this function.
+ */
 export const STANDING_FUNCTION = "public.standing";
 export const STANDING_SIGNATURE = `${STANDING_FUNCTION}(text)`;
 
 /**
- * Which role each admitted name stands for, as words `NAME-IN-HEX:OID`. They are the comment of a function: only a superuser can write that,
- * standbys and backups have it, and a table would make the database somebody else's (`pooler-role.ts`).
+ * SQL for the list of admissions, which binds each admitted name of a privileged role to an oid, as words of
+ * the form `NAME-IN-HEX:OID`.
+ *
+ * The list is stored as the comment of a function. Only a superuser can write that comment, and standbys and
+ * backups have it. A table would make the database look like a user's (`pooler-role.ts`).
  */
 export const ADMISSIONS = `obj_description(to_regprocedure('${STANDING_SIGNATURE}'), 'pg_proc')`;
 
-/** SQL for the bytes of a name, as a client sends them. */
+/** Returns SQL for the bytes of a name in hexadecimal, as a client sends them. */
 export function hexOf(name: string): string {
   return `encode(convert_to(${name}::text, getdatabaseencoding()), 'hex')`;
 }
 
-/** SQL for the oid that an admission of this name is for. NULL: there is none. */
+/**
+ * Returns SQL for the oid to which the admission of this name is bound. The value is NULL if the name has no
+ * admission.
+ */
 export function admittedOid(name: string): string {
   return `substring(${ADMISSIONS} FROM '(?:^| )' || ${hexOf(name)} || ':([0-9]+)')`;
 }
@@ -30,7 +41,10 @@ const ONLY_FOR_POOLERS = `IF session_user <> '${POOLER_ROLE}' THEN
       RAISE insufficient_privilege USING MESSAGE = 'only ${POOLER_ROLE} may ask for a login';
     END IF;`;
 
-/** `salt` is the beginning of the hash. It changes with the password, and PostgreSQL tells it to whoever tries to log in. */
+/**
+ * The output `salt` is the start of the password hash, up to and including the salt. It changes with the
+ * password, and is no secret: PostgreSQL sends it to anybody who tries to log in.
+ */
 export const CREATE_STANDING_FUNCTION = `
   CREATE OR REPLACE FUNCTION ${STANDING_FUNCTION}(wanted text, OUT refusal text, OUT salt text)
   LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
@@ -49,37 +63,55 @@ export const CREATE_STANDING_FUNCTION = `
     END;
   END $body$`;
 
-/** PgBouncer keeps a pool for each name that it is told, for ever. So all roles that do not exist share this one. */
+/**
+ * The name under which all nonexistent roles are reported to PgBouncer. They share one name because PgBouncer
+ * keeps a pool for each name for ever.
+ */
 export const UNKNOWN_ROLE = "guacamole_unknown";
 
-/** No password leads to a key of zeros. */
+/** A SCRAM key of zeros in Base64, which no password produces. */
 const NO_KEY = `${"A".repeat(43)}=`;
 
-/** Whether the function has given a hash that no password fits. */
+/**
+ * Checks whether the login function has returned a hash that no password matches, which means that the role
+ * is refused.
+ */
 export function isRefusal(secret: string): boolean {
   return secret.endsWith(`$${NO_KEY}:${NO_KEY}`);
 }
 
-/** Server connections of poolers, by the name in their certificate, that no transaction uses now. */
+/**
+ * SQL for the poolers' server connections that are outside any transaction. They are recognized by the name
+ * in their certificate.
+ */
 const IDLE_POOLED = `pg_catalog.pg_stat_get_activity(NULL)
   WHERE state = 'idle' AND starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/')`;
 
-/** A pooler keeps them long after its clients have left, and PostgreSQL neither drops nor copies a database that has any. */
+/**
+ * Terminates the poolers' idle connections to a database. A pooler keeps such connections long after its
+ * clients have disconnected, and PostgreSQL neither drops nor copies a database that has connections.
+ */
 export const END_POOLED_QUERY = `
   SELECT pg_terminate_backend(pid) FROM ${IDLE_POOLED} AND datid = (SELECT oid FROM pg_database WHERE datname = $1)`;
 
-/** @param database a `WRITABLE_NAME`. Null: one of those that have no line. */
+/**
+ * Returns PgBouncer's `auth_query` for a database.
+ *
+ * @param database a name that matches `WRITABLE_NAME`, or null for the databases without a line in
+ * `[databases]`.
+ */
 export function authQuery(database: string | null): string {
   return `SELECT * FROM ${LOGIN_FUNCTION}($1, ${database === null ? "NULL" : `'${database}'`})`;
 }
 
 /**
- * A role that may not come gets a hash that no password fits: PgBouncer would tell the client of a missing row, and takes NULL for the
- * password "md5".
+ * Creates the function behind `auth_query`. A refused role gets a hash that no password matches. There is no
+ * simpler answer: PgBouncer would reveal a missing row to the client, and treats NULL as the password "md5".
  *
- * A client may get a connection that is open already, so CONNECT is checked here. Where the database is not known, it is enough to look at
- * those in which the role has a connection: PostgreSQL judges a new one. For the same reason those of dropped roles are ended: a new role
- * of that name would get them.
+ * A client may get a server connection that is already open, so the function checks the `CONNECT` privilege
+ * itself. If the database is not known, it is enough to check the databases in which the role has a
+ * connection, because PostgreSQL checks each new connection. For the same reason the function terminates the
+ * idle connections of dropped roles, which a new role of the same name would otherwise get.
  */
 export const CREATE_LOGIN_FUNCTION = `
   CREATE OR REPLACE FUNCTION ${LOGIN_FUNCTION}(wanted text, wanted_database text, OUT login text, OUT secret text)

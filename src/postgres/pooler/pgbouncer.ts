@@ -1,8 +1,11 @@
-/** Finds PgBouncer's program, and says whether it will do. */
+/** Finds the PgBouncer executable, and checks that its version is recent enough. */
 import { err, ok, type Result } from "../../base/result.ts";
 import { runProgram } from "../../system/program.ts";
 
-/** It has `KILL_CLIENT`, and `auth_dbname` and prepared statements since a little earlier. */
+/**
+ * The oldest supported version. It is the first with `KILL_CLIENT`, and also has `auth_dbname` and support
+ * for prepared statements, which came a little earlier.
+ */
 const OLDEST = [1, 24] as const;
 const VERSION_MS_MAX = 5_000;
 const INSTALL =
@@ -13,7 +16,12 @@ export interface PgBouncer {
   readonly version: string;
 }
 
-/** @param named null: it is looked for in `path`, and where Debian has it. The error has the way out. */
+/**
+ * Finds PgBouncer and reads its version. An error includes the remedy.
+ *
+ * @param named the configured program. If null, `pgbouncer` is searched for in `path` and in `/usr/sbin`,
+ * where Debian installs it.
+ */
 export async function findPgBouncer(named: string | null, path: string): Promise<Result<PgBouncer, string>> {
   const needed = `PgBouncer ${OLDEST.join(".")} or later is needed: ${INSTALL}`;
   const program = Bun.which(named ?? "pgbouncer", { PATH: `${path}:/usr/sbin` });

@@ -1,27 +1,38 @@
 /**
- * PgBouncer's settings that keep its pools within the budget. `SET` changes them without a reload, and ends no login.
+ * Computes the PgBouncer settings that keep its pools within the connection budget. `SET` on the console
+ * changes these settings without a reload, and interrupts no login.
  *
- * All pools to the primary have one size. Session pools grow beyond it as PgBouncer's "reserve pool", but only while that has a timeout: so it is a gate.
+ * All pools to the primary have the same size. Session pools grow beyond that size through PgBouncer's
+ * reserve pool, which is used only while `reserve_pool_timeout` is not 0. So the supervisor opens and closes
+ * the reserve pool with that setting.
  */
 import { ownModesOf, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import type { Share } from "../../cluster/pooler/share-budget.ts";
 
+/** Values of PgBouncer's settings, by name. */
 export type PoolLimits = Readonly<Record<string, string>>;
 
 export const GATE_OPEN = { reserve_pool_timeout: "0.00001" } as const;
 export const GATE_SHUT = { reserve_pool_timeout: "0" } as const;
-/** Idle connections soon return to the budget. `min_pool_size` spares a pool's last one. */
+/**
+ * With this timeout, idle connections soon return to the budget. `min_pool_size` protects a pool's last
+ * connection from it.
+ */
 const GIVES_BACK = { server_idle_timeout: "3" } as const;
 
 /**
- * These are PgBouncer's own times, except that idle connections are soon closed where they are reset anyway. Without the reset, an
- * application that has a pool to itself keeps its `SET` for as long as the connections live.
+ * Returns PgBouncer's default lifetime and idle timeout, except that idle connections are closed soon if they
+ * are reset after each transaction anyway. Without the reset, an application that has a pool to itself keeps
+ * its `SET` for as long as the connections last.
  */
 export function unhurried(resets: boolean): PoolLimits {
   return { server_lifetime: "3600", ...(resets ? GIVES_BACK : { server_idle_timeout: "600" }) };
 }
 
-/** No pool begins a login. The limit for each role also holds the pools that have a size of their own. */
+/**
+ * The limits at which no pool opens a further server connection. `max_user_connections` also restricts the
+ * pools that have their own `pool_size`.
+ */
 export const NO_GROWTH = {
   default_pool_size: "1",
   max_user_connections: "1",
@@ -29,31 +40,46 @@ export const NO_GROWTH = {
   ...unhurried(false),
 };
 
-/** PgBouncer takes a limit of 0 on a line for the general one, so this stands for none. */
+/**
+ * The value that stands for no limit. 0 cannot be used, because on a database's or a role's line PgBouncer
+ * reads 0 as "use the global limit".
+ */
 export const UNLIMITED = 1_000_000;
 
-/** How far a pool may grow through the gate. */
+/**
+ * Returns `reserve_pool_size`, that is, how far a pool of this mode may grow beyond its size while the
+ * reserve pool is open.
+ */
 export function beyondSize(mode: PoolMode): number {
   return mode === "session" ? UNLIMITED : 0;
 }
 
-/** The size in PgBouncer's file, which holds without a supervisor. Nobody passes cancels then, so it is large unless it limits transactions. */
+/**
+ * Returns the pool size for PgBouncer's configuration file, which applies while no supervisor runs. Nobody
+ * then raises the size for cancel requests (see `sizeForCancel`), so the size is large unless it has to limit
+ * a transaction pool.
+ */
 export function sizeInFile(spec: PoolerSpec): number {
   const hasTransactions = [spec.mode, ...ownModesOf(spec).map(([, mode]) => mode)].includes("transaction");
   return hasTransactions ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
 }
 
 /**
- * The size at which a pool with so many connections opens one for a request to cancel a query. PgBouncer does that only while the pool has
- * less than twice the size, and until then the request keeps the pool's waiting clients from getting any.
+ * Returns the pool size at which a pool with `servers` connections opens one more for a cancel request.
+ * PgBouncer does that only while the pool has fewer connections than twice its size. Until then the request
+ * keeps the pool's waiting clients from getting a connection.
  */
 export function sizeForCancel(servers: number): number {
   return Math.floor(servers / 2) + 1;
 }
 
 /**
- * PgBouncer closes only idle connections beyond the size, but old ones whenever a transaction ends: in each pool one in the lifetime divided
- * by the size. So a share that `takesBack` has a lifetime which makes that a tenth of a second.
+ * Returns the settings that enforce this host's share of the budget.
+ *
+ * Of the connections beyond a pool's size, PgBouncer closes only idle ones. But when a transaction ends, it
+ * closes a connection that has exceeded `server_lifetime`, at most one per pool every `server_lifetime /
+ * size` seconds. So to shrink a busy pool (`takesBack`), the lifetime is set to make that interval a tenth of
+ * a second.
  */
 export function poolLimits(
   { size, most, takesBack, isCrowded, hasLeftovers }: Share,

@@ -1,4 +1,4 @@
-/** The poolers' role, database and function on the local primary. */
+/** Creates, repairs and drops the poolers' role, database and functions on the local primary. */
 import postgres from "postgres";
 import { hashJson } from "../../base/json-hash.ts";
 import { within } from "../../base/within.ts";
@@ -19,18 +19,27 @@ import {
 } from "./login-function.ts";
 
 const DEADLINE_MS = 30_000;
-/** What is lost in a failover is made again by the next primary. */
+/**
+ * The settings of this class's sessions. Commits do not wait for standbys, because the next primary creates
+ * again whatever a failover loses.
+ */
 const SESSION = { synchronous_commit: "local", lock_timeout: "5s" };
-/** The database is missing, or closed. */
+/** The SQLSTATEs which mean that the database does not exist, or does not allow connections. */
 const NO_ENTRY: ReadonlySet<string> = new Set(["3D000", "55000"]);
-/** The pooler's check has to see a primary that is read-only. The other two cannot be set for a role. */
+/**
+ * The settings of guacamole's superuser sessions that the poolers' role does not get. The pooler's check has
+ * to see whether a primary is read-only, and the other two cannot be set for a role.
+ */
 const NOT_FOR_ROLE: ReadonlySet<string> = new Set(["default_transaction_read_only", "role", "options"]);
 
 const SIGNATURE = `${LOGIN_FUNCTION}(text, text)`;
 const FUNCTION_ID = `to_regprocedure('${SIGNATURE}')`;
 const ROLE_ID = `to_regrole('${POOLER_ROLE}')`;
 
-/** Changes with anything that `statementsFor` sets. The function's comment has it, so that a new primary sees that all is in place. */
+/**
+ * SQL for a hash that changes with anything that `statementsFor` sets. The hash is stored in the login
+ * function's comment, so that a new primary can see that everything is in place.
+ */
 const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
   (SELECT r::text FROM pg_authid AS r WHERE oid = ${ROLE_ID}),
   (SELECT array_agg(roleid ORDER BY roleid) FROM pg_auth_members WHERE member = ${ROLE_ID}),
@@ -42,11 +51,17 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
 
 const NAMES = "json_array_elements_text($1::text::json) AS name";
 
-/** An admission is for the first role that has the name, and stays with its oid. */
+/**
+ * The query for the list of admissions as it should be. An admission is bound to the oid of the first role
+ * that has the name, and stays bound to that oid.
+ */
 const WANTED_ADMISSIONS = `SELECT string_agg(${hexOf("name")} || ':' || coalesce(${admittedOid("name")}, oid::text), ' ' ORDER BY name) AS wanted
   FROM ${NAMES} LEFT JOIN pg_authid ON rolname = name`;
 
-/** No row: they are not as they are to be. */
+/**
+ * The query that compares the stored admissions with the desired ones. It returns no row if the role, the
+ * database or the functions differ from what they should be.
+ */
 const IS_KEPT = `SELECT wanted, wanted IS NOT DISTINCT FROM ${ADMISSIONS} AS has_admissions FROM (${WANTED_ADMISSIONS}) AS admissions
   WHERE obj_description(${FUNCTION_ID}, 'pg_proc') = $2 || ${FINGERPRINT}`;
 
@@ -54,7 +69,10 @@ const READ_ADMISSIONS = `SELECT name, ${admittedOid("name")} = oid::text AS is_o
 
 export class PoolerRole {
   readonly #options: SuperuserAccess;
-  /** In the poolers' database. It stands, because each connection may be a line in the log. */
+  /**
+   * The connection to the poolers' database. It stays open, because each new connection may add a line to
+   * PostgreSQL's log.
+   */
   #sql: postgres.Sql | null = null;
 
   constructor(options: SuperuserAccess) {
@@ -62,11 +80,11 @@ export class PoolerRole {
   }
 
   /**
-   * Makes them, or makes them what they are to be.
+   * Creates the role, the database and the functions, or corrects them.
    *
-   * @param admitted the names that may come although they are powerful.
-   * @param shownRules as `shownRulesOf` words them.
-   * @returns whether anything had to be done. Rejects if it cannot be.
+   * @param admitted the names of the privileged roles that may log in through the poolers.
+   * @param shownRules the revision of the `pg_hba.conf` rules, as `shownRulesOf` formats it.
+   * @returns whether anything had to be changed. Rejects if the change fails.
    */
   async keep(verifier: string, admitted: readonly string[] = [], shownRules = ""): Promise<boolean> {
     try {
@@ -77,7 +95,10 @@ export class PoolerRole {
     }
   }
 
-  /** For each of these names that has a role and an admission: whether that is for this role. Rejects if it cannot be read. */
+  /**
+   * Returns, for each of these names that has both a role and an admission, whether the admission is for that
+   * role and not for an earlier role of the same name. Rejects if the admissions cannot be read.
+   */
   async admissions(names: readonly string[]): Promise<ReadonlyMap<string, boolean>> {
     if (names.length === 0) return new Map();
     const rows = await this.#in(POOLER_DATABASE, (sql) =>
@@ -86,7 +107,7 @@ export class PoolerRole {
     return new Map(rows.flatMap(({ name, is_own }) => (is_own === null ? [] : [[name, is_own] as const])));
   }
 
-  /** Rejects if it cannot be done. */
+  /** Drops the poolers' database and role. Rejects if that fails. */
   async drop(): Promise<void> {
     await this.close();
     await this.#in(POOLER_DATABASE, requireNoData).catch((error: unknown) => {
@@ -107,7 +128,7 @@ export class PoolerRole {
   async #keep(verifier: string, admitted: string, shownRules: string): Promise<boolean> {
     const statements = [
       ...statementsFor(verifier, this.#options.home().major),
-      // Where the poolers' check reads it.
+      // The poolers' check reads the revision of the rules from this comment.
       `COMMENT ON SCHEMA public IS ${literal(shownRules)}`,
     ];
     const version = `${hashJson(statements).slice(0, 16)} `;
@@ -119,7 +140,8 @@ export class PoolerRole {
       if (kept !== undefined) return await sql.unsafe(noteAdmissions(kept["wanted"])).then(() => true);
     } catch (error) {
       if (!(error instanceof postgres.PostgresError && NO_ENTRY.has(error.code))) throw error;
-      // The limit keeps poolers out until the role has its settings: a session takes them only at its start.
+      // The connection limit keeps poolers out until the role has its settings, because a session reads the
+      // role's settings only when it starts.
       const remedy =
         error.code === "3D000"
           ? `CREATE DATABASE ${POOLER_DATABASE} TEMPLATE template0 CONNECTION LIMIT 0`
@@ -138,7 +160,8 @@ export class PoolerRole {
         EXECUTE format('COMMENT ON FUNCTION ${SIGNATURE} IS %L', '${version}' || ${FINGERPRINT});
       END $$`);
     });
-    // The pooler of a removed member would go on asking for hashes. The others log in again.
+    // After a change of the password, the pooler of a removed member could go on asking for hashes through
+    // its open sessions. So all sessions of the role are terminated, and the other poolers log in again.
     if (others.length > 0)
       await sql.unsafe(
         `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '${POOLER_ROLE}'`,
@@ -169,12 +192,19 @@ export class PoolerRole {
   }
 }
 
-/** @param wanted has only digits, hex digits, colons and blanks. */
+/**
+ * Returns the statement that stores the list of admissions.
+ *
+ * @param wanted needs no quoting, because it has only digits, hex digits, colons and blanks.
+ */
 function noteAdmissions(wanted: string | null): string {
   return `COMMENT ON FUNCTION ${STANDING_SIGNATURE} IS '${wanted ?? ""}'`;
 }
 
-/** Somebody may have had a database of that name before there were poolers. It is neither taken nor dropped. */
+/**
+ * Throws if the database contains tables or other data. A user may have had a database of that name before
+ * there were poolers, and such a database is neither reused nor dropped.
+ */
 async function requireNoData(sql: postgres.Sql): Promise<void> {
   const found = await sql.unsafe(`SELECT FROM pg_class WHERE oid >= 16384 AND relpersistence <> 't'
     UNION ALL SELECT FROM pg_largeobject_metadata LIMIT 1`);
@@ -184,7 +214,11 @@ async function requireNoData(sql: postgres.Sql): Promise<void> {
     );
 }
 
-/** The role's settings keep a check each second out of the logs, and people's timeouts away from the pooler's sessions. */
+/**
+ * Returns the statements that bring the role, the database and the functions into the desired state. The
+ * role's settings keep the check of each second out of the logs, and keep users' timeouts from applying to
+ * the pooler's sessions.
+ */
 function statementsFor(verifier: string, major: number | null): readonly string[] {
   const settings = Object.entries(superuserSession(major)).filter(([name]) => !NOT_FOR_ROLE.has(name));
   const inDatabase = `ALTER ROLE ${POOLER_ROLE} IN DATABASE ${POOLER_DATABASE}`;

@@ -1,6 +1,7 @@
 /**
- * A session on PgBouncer's Unix socket, for its console or through it. The supervisor loads no SQL driver (A5), and needs only simple
- * queries without a password.
+ * A minimal client for PgBouncer's Unix socket, for sessions on its admin console or through it to a server.
+ * The supervisor loads no SQL driver (invariant A5), and needs only simple queries and logins without a
+ * password.
  */
 import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
@@ -11,10 +12,11 @@ export interface SessionPlace {
   readonly socketPath: string;
   readonly user: string;
   readonly database: string;
-  /** More parameters of the login. */
+  /** Further startup parameters for the login. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
+/** A query or login whose response is not complete yet. */
 interface Awaited extends PromiseWithResolvers<readonly Row[]> {
   readonly rows: Row[];
   columns: readonly string[];
@@ -23,21 +25,24 @@ interface Awaited extends PromiseWithResolvers<readonly Row[]> {
 
 const PROTOCOL = 3 << 16;
 
-/** It connects at the first query, and again after an error. */
+/** A session that connects at its first query, and connects again at the first query after an error. */
 export class PoolerSession {
   readonly #place: SessionPlace;
   readonly #clock: Clock;
   readonly #onLost: () => void;
   #connection: Promise<Connection> | null = null;
 
-  /** @param onLost PgBouncer has closed the connection. */
+  /** @param onLost is called when PgBouncer has closed the connection. */
   constructor(place: SessionPlace, clock: Clock, onLost: () => void = ignore) {
     this.#onLost = onLost;
     this.#place = place;
     this.#clock = clock;
   }
 
-  /** NULL reads as the empty text. @throws {Error} with PgBouncer's or PostgreSQL's message. */
+  /**
+   * Runs a simple query. NULL is returned as the empty string.
+   * @throws {Error} with PgBouncer's or PostgreSQL's message.
+   */
   async query(sql: string, deadlineMs: number): Promise<readonly Row[]> {
     const connection: Promise<Connection> =
       this.#connection ??
@@ -57,7 +62,8 @@ export class PoolerSession {
   }
 
   close(): void {
-    // A connection that failed has told its query so.
+    // A failure to connect can be ignored, because the query that opened the connection has already been
+    // rejected with it.
     this.#connection?.then((open) => open.end(), ignore);
     this.#connection = null;
   }
@@ -146,7 +152,10 @@ function frame(type: string, body: Buffer): Buffer {
   return Buffer.concat([Buffer.from(type), length, body]);
 }
 
-/** After each name: table, column, type, size, modifier and format. */
+/**
+ * The size of the fields that follow each column name in a `RowDescription` message: table, column, type,
+ * size, modifier and format.
+ */
 const COLUMN_BYTES = 18;
 
 function columnsOf(body: Buffer): readonly string[] {

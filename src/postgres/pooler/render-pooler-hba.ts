@@ -1,11 +1,15 @@
-/** PgBouncer's `auth_hba_file`. It skips a line that it does not understand, so only the plainest forms are written. */
+/**
+ * Renders PgBouncer's `auth_hba_file`. PgBouncer skips a line that it does not understand, so only the
+ * plainest forms of rules are written.
+ */
 import { POOLER_ROLE, type PooledRule, type PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 
 /**
- * No line has the keyword `replication`, so physical replication is refused. Logical replication needs a role that gets no login.
+ * Renders the file. No line has the keyword `replication`, so physical replication is refused. Logical
+ * replication needs a role that the login function refuses.
  *
- * @param readers the names that lead to the standby, each with its database.
- * @param closed the names that are not for clients.
+ * @param readers maps each name that is routed to the standby (`NAME_ro`) to its database.
+ * @param closed the database names that clients must not use.
  */
 export function renderPoolerHba(
   { primaryRules, standbyRules }: Pick<PoolerAccess, "primaryRules" | "standbyRules">,
@@ -21,11 +25,11 @@ export function renderPoolerHba(
     ...primaryRules,
     refusal,
   ];
-  // Only PostgreSQL's system user reaches the socket.
+  // `trust` is safe, because only PostgreSQL's system user can reach the socket.
   return [`local all ${POOLER_ROLE} trust`, ...rules.flatMap(renderRule), ""].join("\n");
 }
 
-/** The rule for the second names of the databases that it is for. */
+/** Translates a rule, so that it matches the `NAME_ro` names of the databases that it applies to. */
 function forReaders(
   { databases, isSameUser, ...rule }: PooledRule,
   readers: ReadonlyMap<string, string>,
@@ -44,7 +48,10 @@ function renderRule({ type, databases, isSameUser, users, address, method }: Poo
   return [[type, ...fields.map((names) => names.join(",")), address, method].join(" ")];
 }
 
-/** Always in quotes: PgBouncer has keywords for roles that PostgreSQL has only for databases. */
+/**
+ * Formats a list of names, or `all` for null. Names are always quoted, because PgBouncer has keywords for
+ * roles that PostgreSQL has only for databases.
+ */
 function listOf(names: readonly string[] | null): readonly string[] {
   return names?.map((name) => `"${name.replaceAll('"', '""')}"`) ?? ["all"];
 }

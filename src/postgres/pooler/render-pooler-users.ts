@@ -1,9 +1,15 @@
-/** The section `[users]` of PgBouncer's file: the settings of single roles. */
+/**
+ * Renders the section `[users]` of PgBouncer's configuration file, which has the settings of individual
+ * roles.
+ */
 import { type PoolerSettings, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
 import { ownModesOf, pooledRoleOf } from "../../cluster/pooler/pooler-spec.ts";
 import { beyondSize } from "./pool-limits.ts";
 
-/** The roles that need a line. PgBouncer 1.24 has no way to write other names, and refuses the whole file for one. */
+/**
+ * Returns the roles that need a line because they have their own pool mode. Names that do not match
+ * `WRITABLE_NAME` are omitted: PgBouncer 1.24 has no syntax for them, and would refuse the entire file.
+ */
 export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
   return ownModesOf(spec)
     .map(([role]) => role)
@@ -11,9 +17,11 @@ export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
 }
 
 /**
- * A reload does not forget a line that is gone, and a line resets all that it does not name.
+ * Renders a line for each role. At a reload PgBouncer keeps the settings of a line that was removed, but
+ * resets every setting that a present line omits.
  *
- * @param former the roles that had a line since PgBouncer started. They keep one, which may be empty.
+ * @param former the roles that have had a line since PgBouncer started. Each of them keeps a line, which may
+ * have no settings.
  */
 export function userLines(settings: PoolerSettings, former: readonly string[]): readonly string[] {
   return [...new Set([...former, ...rolesWithLines(settings)])].sort().map((role) => {

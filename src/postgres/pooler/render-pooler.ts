@@ -1,4 +1,10 @@
-/** The files of a host's PgBouncer. */
+/**
+ * Renders the files of a host's PgBouncer: `pgbouncer.ini`, the HBA file, the password file, and the pooler's
+ * key and certificates.
+ *
+ * A database's name is routed to the primary, and `NAME_ro` to a standby. A client of `NAME_ro` is called a
+ * reader, and any other client a writer.
+ */
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import {
@@ -15,15 +21,22 @@ import { beyondSize, GATE_OPEN, sizeInFile, UNLIMITED, unhurried } from "./pool-
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 
-/** Once it was set, a session knows this name for good, also after `RESET ALL`. So it tells the connections of readers. */
+/**
+ * A custom parameter that identifies the server connections of readers. Once it has been set, a session knows
+ * the parameter's name for ever, even after `RESET ALL`.
+ */
 const READER = "guacamole.pooled_reader";
 
 /**
- * The parts of `DISCARD ALL`, which itself can share no message with the statement that makes a reader read-only again. Plans stay, as
- * no client can see them. PgBouncer ignores an error, so the `COMMIT` keeps a refused function from undoing the rest.
+ * The query that resets a server connection between two clients. It lists the parts of `DISCARD ALL`, because
+ * that statement cannot share a message with the statement that makes a reader read-only again. Cached plans
+ * are not discarded, as no client can see them. PgBouncer ignores an error in this query, so the `COMMIT`
+ * keeps a refused function call from undoing the rest.
  *
- * Two settings outlast the reset: `RESET ALL` skips one that is at its default, and the `COMMIT` ends the `SET LOCAL`. Drivers send both,
- * and PgBouncer sets them for each client whose values differ from the connection's. Clearing them would add that round trip to every transaction.
+ * `application_name` and `TimeZone` survive the reset: the `SET LOCAL` puts each at its default, so `RESET
+ * ALL` skips it, and the `COMMIT` then undoes the `SET LOCAL`. Drivers send both settings, and PgBouncer sets
+ * them for each client whose values differ from the connection's. Clearing them would add that round trip to
+ * every transaction.
  */
 const RESET_QUERY = [
   // A standby refuses most statements in a session that a client has made serializable.
@@ -35,14 +48,18 @@ const RESET_QUERY = [
 ].join("; ");
 
 export const INI_FILE = "pgbouncer.ini";
-/** Under these names the pooler's own role reaches the two servers, and keeps a session on the primary. `mark` leads nowhere. */
+/**
+ * The database names that PgBouncer has for the supervisor. Through `primary` and `standby` the pooler's own
+ * role reaches the two servers, and through `watch` it keeps a session on the primary. `mark` is routed to no
+ * server, and carries the fingerprint of the files.
+ */
 export const OWN_NAMES = {
   primary: "guacamole_primary",
   standby: "guacamole_standby",
   watch: "guacamole_watch",
   mark: "guacamole_mark",
 } as const;
-/** Clients get in under none of these. */
+/** The database names that no client may use. */
 const RESERVED: readonly string[] = ["pgbouncer", POOLER_DATABASE, ...Object.values(OWN_NAMES)];
 const FILES = {
   users: "users.txt",
@@ -52,15 +69,22 @@ const FILES = {
   ca: "servers-ca.crt",
 };
 
+/** The paths that PgBouncer's configuration refers to. */
 export interface PoolerPlaces {
   readonly poolerDirectory: string;
-  /** PostgreSQL's own, so that a client sees the same on both ports. */
+  /**
+   * The certificate, key and CA files are those of PostgreSQL, so that a client sees the same certificate on
+   * both ports.
+   */
   readonly certificateFile: string;
   readonly keyFile: string;
   readonly caFile: string;
 }
 
-/** The names that lead to the standby, each with its database. A database that is itself called so keeps its name. */
+/**
+ * Maps each name that is routed to the standby (`NAME_ro`) to its database. A database whose own name is such
+ * a name keeps it.
+ */
 export function readNames(databases: readonly string[]): ReadonlyMap<string, string> {
   const taken = new Set(databases);
   const names = databases
@@ -69,13 +93,16 @@ export function readNames(databases: readonly string[]): ReadonlyMap<string, str
   return new Map(names.filter(([name]) => !taken.has(name) && canBeNamed(name)));
 }
 
-/** A name that has a line, and its database. */
+/** A name that has a line in the section `[databases]`, and the database that the name is routed to. */
 export interface PooledName {
   readonly name: string;
   readonly database: PooledDatabase;
 }
 
-/** First those that lead to the primary, then those of readers. */
+/**
+ * Returns the names for the databases that allow connections: first the names that are routed to the primary,
+ * then the readers' names.
+ */
 export function pooledNames(databases: readonly PooledDatabase[]): readonly PooledName[] {
   const open = new Map(databases.filter(({ isOpen }) => isOpen).map((each) => [each.name, each]));
   const own = [...open.keys()].filter(canBeNamed).map((name) => [name, name] as const);
@@ -85,32 +112,47 @@ export function pooledNames(databases: readonly PooledDatabase[]): readonly Pool
   });
 }
 
-/** The names that lead to the standby now, each with the name of its database. */
+/** Maps each of the readers' names (`NAME_ro`) among `names` to the name of its database. */
 export function readersOf(names: readonly PooledName[]): ReadonlyMap<string, string> {
   const readers = names.filter(({ name, database }) => name !== database.name);
   return new Map(readers.map(({ name, database }) => [name, database.name]));
 }
 
-/** PgBouncer's file has no way to write another name in 1.24. */
+/**
+ * Checks whether a name can have a line in `[databases]`. PgBouncer 1.24 has no syntax for names that do not
+ * match `WRITABLE_NAME`.
+ */
 function canBeNamed(name: string): boolean {
   return new RegExp(WRITABLE_NAME).test(name) && !RESERVED.includes(name);
 }
 
 export interface PoolerFiles {
-  /** By name in the pooler's directory. */
+  /** The text of each file, by its name in the pooler's directory. */
   readonly files: ReadonlyMap<string, string>;
-  /** Stands in the last line. A PgBouncer that shows it has read all the others. */
+  /**
+   * The fingerprint of the files, which is written into the last line of `pgbouncer.ini`. A PgBouncer that
+   * shows this fingerprint has read all the other lines.
+   */
   readonly mark: string;
 }
 
 interface Rendered extends PoolerSettings {
-  /** Writers' logins wait for the name that leads nowhere, which the supervisor has paused. */
+  /**
+   * If true, writers' logins wait for the name without a server, which the supervisor has paused (see
+   * `WriterHold`).
+   */
   readonly holdsWriters?: boolean;
-  /** As `Budget.connections` of the primary. A standby has at least as many. Absent: it has not been counted. */
+  /**
+   * The primary's `Budget.connections`. A standby has at least as many. Absent if the primary's connections
+   * have not been counted.
+   */
   readonly budget?: number | undefined;
 }
 
-/** PgBouncer reads them at its start and at each reload. `formerRoles`: see `userLines`. */
+/**
+ * Renders the files, which PgBouncer reads at its start and at each reload. See `userLines` for
+ * `formerRoles`.
+ */
 export function renderPooler(
   settings: Rendered,
   allNames: readonly PooledName[],
@@ -140,7 +182,8 @@ export function renderPooler(
     [FILES.hba, renderPoolerHba(access, readersOf(names), [...RESERVED, ...withheld])],
     [FILES.key, access.privateKeyPem],
     [FILES.certificate, access.certificatePem],
-    // PgBouncer reads it at each connection, so it stays while the running one may still verify by it.
+    // PgBouncer reads the CA file at each connection. So when the new settings have no CA, the old file is
+    // not touched: the running PgBouncer may still verify servers with it.
     ...(caPem === undefined ? [] : [[FILES.ca, caPem] as const]),
   ] as const;
   const mark = hashJson([ini, others, access.shownId]).slice(0, 16);
@@ -148,12 +191,15 @@ export function renderPooler(
   return { files: new Map([...others, [INI_FILE, `${[...ini, last].join("\n")}\n`]]), mark };
 }
 
-/** No standby serves, and readers are not to reach the primary. PgBouncer cuts off the clients of a name that it loses. */
+/**
+ * Checks whether the readers' names are omitted, because no standby can serve readers and they must not fall
+ * back to the primary. PgBouncer disconnects the clients of a name that is removed.
+ */
 export function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
   return spec.readFallback === "none" && standby.member === primary.member && isReadOnly !== true;
 }
 
-/** How `psql` logs in to a server as the pooler's role. */
+/** Returns the environment with which `psql` logs in directly to a server as the pooler's role. */
 export function loginEnvironment(
   { access }: PoolerSettings,
   server: PooledServer,
@@ -170,7 +216,7 @@ export function loginEnvironment(
     PGSSLCERT: join(directory, FILES.certificate),
     PGSSLKEY: join(directory, FILES.key),
     PGGSSENCMODE: "disable",
-    // As members do it (`conninfo.ts`).
+    // These are the TLS options that members use, too (`conninfo.ts`).
     ...(access.caPem === null
       ? { PGSSLMODE: "require", PGSSLROOTCERT: "/dev/null/none", PGCHANNELBINDING: "require" }
       : { PGSSLMODE: "verify-full", PGSSLROOTCERT: join(directory, FILES.ca) }),
@@ -179,17 +225,19 @@ export function loginEnvironment(
 
 function databaseLines(settings: Rendered, names: readonly PooledName[]): string[] {
   const { spec, holdsWriters, avoidsNames, budget = UNLIMITED } = settings;
-  // PgBouncer takes turns through a list of hosts, as it does through the addresses of a name.
+  // PgBouncer rotates through a list of hosts in the same way as through the addresses of a host name.
   const placed = ({ host, port, addresses = [host] }: PooledServer) => ({
     host: avoidsNames === true ? addresses.join() : host,
     port,
   });
   const [primary, standby] = [placed(settings.primary), placed(settings.standby)];
   const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
-  // The budget does not limit these, so that a login gets a new connection beside those that hang on a dead server.
+  // The budget does not limit the pooler's own pools, so that a login can get a new connection while others
+  // hang on a dead server.
   const spared = { pool_size: "20", server_lifetime: "3600", max_db_connections: String(UNLIMITED) };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
-  // The supervisor steers the general limits by the primary. Readers on a standby have fixed ones, so neither server limits the other.
+  // The supervisor adjusts the global limits to the primary's budget. Readers on a standby have fixed limits,
+  // so that neither server limits the other.
   const poolSize = String(Math.max(1, Math.min(sizeInFile(spec), budget)));
   const isApart = settings.standby.member !== settings.primary.member;
   const fixed = isApart ? { pool_size: poolSize, max_db_connections: String(UNLIMITED) } : {};
@@ -198,7 +246,8 @@ function databaseLines(settings: Rendered, names: readonly PooledName[]): string
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
     `${OWN_NAMES.standby} = ${target(standby, own)}`,
     ...names.map(({ name, database: { name: dbname, oid } }) => {
-      // Only a line of its own can tell the function which database a client asks for.
+      // The login function learns which database a client asks for only through an `auth_query` on that
+      // database's own line.
       const auth = { auth_query: authQuery(dbname) };
       if (name === dbname) return `${name} = ${target(primary, { ...writing, ...auth })}`;
       const reading = {
@@ -225,35 +274,42 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
   return {
     listen_addr: host.listen.host,
     listen_port: host.listen.port,
-    // Clients that connect in a pause wait in PgBouncer, but come all at once after a failover.
+    // The backlog is large because clients all connect at once after a failover. Those that connect during a
+    // pause wait in PgBouncer.
     listen_backlog: 4096,
-    // Its working directory, which only PostgreSQL's system user may enter. The whole path may be too long for a socket.
+    // The socket lies in PgBouncer's working directory, which only PostgreSQL's system user may enter. The
+    // absolute path may be too long for a socket.
     unix_socket_dir: ".",
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
-    // These hold without a supervisor, which narrows them to the budget.
+    // These limits apply while no supervisor runs. A supervisor lowers them to fit the budget.
     default_pool_size: sizeInFile(spec),
     reserve_pool_size: beyondSize(spec.mode),
     max_db_connections: 0,
     max_user_connections: 0,
     ...GATE_OPEN,
     ...unhurried(resets === true),
-    // The supervisor has up to six sessions.
+    // The supervisor has up to six sessions of its own.
     max_client_conn: spec.maxClients + 6,
     server_reset_query: RESET_QUERY,
-    // After a session it runs in any case.
+    // With session pooling, PgBouncer runs the reset query regardless of this setting.
     server_reset_query_always: resets === true ? 1 : 0,
     max_prepared_statements: 200,
-    // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
+    // After a failed server login, a pool refuses queries until another login has succeeded. These two
+    // settings make the pool retry soon, and without waiting for a client's query.
     min_pool_size: 1,
     server_login_retry: 0.05,
-    // A login that fails ends the clients that wait for it, and TCP tries at doubling intervals. A new primary ends the attempt at once.
+    // The timeout is more than twice the heartbeat timeout, because a failed server login disconnects the
+    // clients that wait for it, and TCP retries at doubling intervals. A change of the primary aborts the
+    // attempt at once.
     server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
-    // A host without power refuses nothing. An outage may begin just before the first probe, so the last one comes after the patience.
+    // Keepalives detect a host without power, which rejects no packet. An outage may start just before the
+    // first probe, so the probes last longer than the heartbeat timeout.
     tcp_keepidle: 5,
     tcp_keepintvl: 2,
     tcp_keepcnt: Math.max(3, Math.floor(patienceSeconds / 2) + 2),
-    // pgJDBC sends it. Any other parameter that PgBouncer cannot keep for each client is refused, not dropped.
+    // pgJDBC sends this parameter. Any other startup parameter that PgBouncer cannot track for each client is
+    // refused, not dropped.
     ignore_startup_parameters: "extra_float_digits",
     log_stats: 0,
   };
@@ -270,12 +326,13 @@ function accessSettingsOf({ access, avoidsNames }: PoolerSettings, places: Poole
     auth_file: own(FILES.users),
     auth_user: POOLER_ROLE,
     auth_query: authQuery(null),
-    // The rules say who needs TLS.
+    // The HBA rules decide which clients need TLS.
     client_tls_sslmode: "prefer",
     client_tls_protocols: access.needsTls13 === true ? "tlsv1.3" : "secure",
     client_tls_cert_file: places.certificateFile,
     client_tls_key_file: places.keyFile,
-    // A client that shows a certificate unasked is refused unless its CA is known.
+    // PgBouncer refuses a client that presents a certificate without being asked, unless the certificate's CA
+    // is known.
     client_tls_ca_file: places.caFile,
     server_tls_sslmode: sslMode,
     server_tls_ca_file: sslMode === "require" ? "" : own(FILES.ca),
@@ -284,11 +341,12 @@ function accessSettingsOf({ access, avoidsNames }: PoolerSettings, places: Poole
   };
 }
 
-// What a server connection of a pooler runs when it is new, and between two clients.
-
 /**
- * Read-only by default, also on the primary. A rename ends no session on a standby, and reaches it late: so a connection that has come to
- * another database of that name ends itself.
+ * Returns the `connect_query` for readers, which makes a new server connection read-only by default, also on
+ * the primary.
+ *
+ * Renaming a database terminates no session on a standby, and the rename reaches the standby late. So a
+ * connection that finds another database than `oid` under that name terminates itself.
  */
 function readerSetup(oid: number): string {
   const other = `pg_catalog.pg_database WHERE datname = pg_catalog.current_database() AND oid <> ${oid}`;

@@ -1,11 +1,15 @@
-/** Asks a server what its sessions take at their login. The pooler's role may read all of it. */
+/**
+ * Asks a server for the facts that a session reads once at its login: the oids behind role and database
+ * names, and their settings. The pooler's role may read all of them.
+ */
 import type { Login, SessionFact } from "../../cluster/pooler/renewal.ts";
 import { literal } from "../quote-sql.ts";
 import type { Row } from "./pooler-session.ts";
 
 /**
- * A setting may be a secret, so only a hash travels. A reload brings the server's own settings to every session, but PgBouncer sets
- * these two back to the values of a pool's first login.
+ * The query for all facts. The settings of a role or database may contain a secret, so only their hash is
+ * sent. A reload applies the server's own settings to every session, but PgBouncer sets `TimeZone` and
+ * `IntervalStyle` back to the values of a pool's first login, so these two are facts as well.
  */
 const FACTS = `
   SELECT 'identity', rolname, '', oid::text FROM pg_roles
@@ -19,7 +23,10 @@ export interface ServerFacts {
   readonly facts: readonly SessionFact[];
 }
 
-/** The facts come only if they are not the known ones. @param logins are checked for `CONNECT`. */
+/**
+ * Returns a query that sends the facts only if they differ from `known`.
+ * @param logins the pairs of role and database whose `CONNECT` privilege the query also checks.
+ */
 export function factsQuery(known: ServerFacts | null, logins: readonly Login[]): string {
   const pairs = logins.map(({ role, database }) => `(${literal(role)}, ${literal(database)})`);
   const refused = `UNION ALL SELECT 'refused', rolname, datname, '', ''
@@ -31,7 +38,10 @@ export function factsQuery(known: ServerFacts | null, logins: readonly Login[]):
     SELECT * FROM fact, whole WHERE digest <> ${literal(known?.digest ?? "")} ${pairs.length === 0 ? "" : refused}`;
 }
 
-/** `changed` is null if the facts are the known ones. `refused`: the logins without `CONNECT`. */
+/**
+ * Parses the result of `factsQuery`. `changed` is null if the facts equal the known ones. `refused` lists the
+ * logins that lack `CONNECT`.
+ */
 export function readFacts(rows: readonly Row[]): {
   readonly changed: ServerFacts | null;
   readonly refused: readonly Login[];

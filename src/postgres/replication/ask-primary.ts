@@ -1,4 +1,4 @@
-/** What a copy of a backup has to know of the primary that it catches up with. */
+/** Queries the primary for what a clone from a backup must know to catch up with that primary. */
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
@@ -9,9 +9,11 @@ import { psql } from "../psql.ts";
 
 export interface PrimaryFacts {
   readonly major: number;
-  /** It has acknowledged no commit after this. */
+  /**
+   * The position up to which the primary has flushed WAL. The primary has acknowledged no commit beyond it.
+   */
   readonly flushedLsn: Lsn;
-  /** The name of its WAL file with the lowest position. */
+  /** The name of the primary's WAL segment with the lowest position. */
   readonly oldestWal: string;
   readonly tablespaces: Locations;
 }
@@ -23,7 +25,7 @@ const STATEMENTS = [
   "SELECT oid, pg_tablespace_location(oid) FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'",
 ];
 
-/** A standby refuses this. */
+/** Queries the primary's version, WAL range and tablespaces. On a standby the query fails. */
 export async function askPrimary(
   binDirectory: string,
   primary: ReplicationConnection,
@@ -50,7 +52,10 @@ export async function askPrimary(
   });
 }
 
-/** The history file of a timeline, byte for byte: it may be archived from here one day. */
+/**
+ * Fetches the history file of a timeline from the primary. The content is preserved byte for byte, because
+ * this member may later archive the file.
+ */
 export async function askHistory(
   binDirectory: string,
   primary: ReplicationConnection,

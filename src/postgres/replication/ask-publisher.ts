@@ -1,3 +1,6 @@
+/**
+ * Connects to the publisher of a subscription, to read its state and publications or to drop leftover slots.
+ */
 import { readFile } from "node:fs/promises";
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
@@ -17,35 +20,47 @@ import { literal } from "../quote-sql.ts";
 import { GUEST_STATEMENTS, superuserSession } from "../session-settings.ts";
 import { PUBLISHER_QUERY, type Published, publishedQuery } from "./logical-catalog-query.ts";
 
-/** What a publisher says of itself. */
+/** What a publisher reports about its server and its replication slots. */
 export interface PublisherServer
   extends Pick<ObservedPublisher, "isStandby" | "major" | "system" | "slots" | "lsn"> {
-  /** When it started: with `system` it names one running server. */
+  /**
+   * When the server started, in seconds since 1970. Together with `system` it identifies one running server.
+   */
   readonly started: number;
 }
 
-/** The same with the subscription's publications. */
+/** What a publisher reports about its server, together with the contents of a subscription's publications. */
 export interface PublisherFacts extends PublisherServer {
   readonly declared: Published;
-  /** Of the other publications that were asked for. */
+  /** The contents of the subscription's former publications. Null if they were not requested. */
   readonly former: Published | null;
 }
 
-/** The server on this host, which is the publisher of a subscription without hosts. */
+/** The PostgreSQL on this host, which is the publisher of a subscription that has no `hosts`. */
 export interface OwnServer extends OwnPlace {
-  /** Null: not known. */
+  /** The major version. Null if it is unknown. */
   readonly major: number | null;
 }
 
 const DEADLINE_MS = 4_000;
-/** Somebody waits for a list. */
+/**
+ * The shorter deadline for reading only the slots, because a user may be waiting for the list of
+ * subscriptions.
+ */
 const BRIEF_MS = 2_000;
-/** Ten times what a table adds to the list of a publication. Other declarations wait for that list, so a publisher's word counts only so far. */
+/**
+ * The extra time allowed for each table on the publisher, which is ten times what a table adds to listing a
+ * publication. Other declarations wait for that list, so the publisher's table count is trusted only up to
+ * `TABLES_MAX`.
+ */
 const TABLE_MS = 1;
 const TABLES_MAX = 300_000;
 const COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE relkind IN ('r', 'p')";
 
-/** A session that waits does not notice that its client has given up. */
+/**
+ * Returns SQL that sets timeouts on the server, because a session that is waiting does not notice that its
+ * client has given up.
+ */
 const limitsOf = (deadlineMs: number) =>
   `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${deadlineMs}', true);`;
 
@@ -56,7 +71,10 @@ interface Address {
 
 type Query = <Row>(text: string, deadlineMs?: number) => Promise<Row>;
 
-/** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
+/**
+ * Queries the publisher of a subscription, with the same connection settings that the subscription uses. An
+ * error says why the publisher does not answer.
+ */
 export function askPublisher(
   spec: SubscriptionSpec,
   formerPublications: readonly string[] | null,
@@ -72,12 +90,13 @@ export function askPublisher(
       await ask(spec.publications),
       formerPublications === null ? null : await ask(formerPublications),
     ];
-    // Last: what these publications contain is older than that position.
+    // The server's state is read again last, so that the publications' contents are older than the returned
+    // WAL position.
     return { ...(await query<PublisherServer>(PUBLISHER_QUERY)), declared, former };
   });
 }
 
-/** The same without its tables. */
+/** Queries a publisher's state and slots, without the tables of its publications. */
 export function askSlots(
   spec: SubscriptionSpec,
   own: OwnServer,
@@ -88,7 +107,10 @@ export function askSlots(
   );
 }
 
-/** Drops those of a publisher's slots that `choose` names, unless they are used or have moved meanwhile. @returns the publisher afterwards. */
+/**
+ * Drops the publisher's slots that `choose` returns, unless a slot is in use or has advanced in the meantime.
+ * @returns the publisher's state afterwards.
+ */
 export function dropSlots(
   access: PublisherAccess,
   own: OwnServer,
@@ -107,7 +129,7 @@ export function dropSlots(
 
 interface Limit {
   readonly clock: Clock;
-  /** Of each query that names none. */
+  /** The deadline of each query that does not specify its own. */
   readonly deadlineMs: number;
 }
 
@@ -120,7 +142,8 @@ async function askHosts<Facts extends PublisherServer>(
   const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
   const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
   const asked = addresses.map((address) => ask(spec, address, settings, limit, work));
-  // Of several servers the one that takes writes publishes, and nobody waits for the others then.
+  // Of several servers, the one that accepts writes is the publisher. Once it has answered, the other servers
+  // are not waited for.
   const isMeant = (answer: Result<Facts, string>) =>
     answer.ok && (asked.length === 1 || !answer.value.isStandby);
   const first = Promise.withResolvers<Result<Facts, string>>();

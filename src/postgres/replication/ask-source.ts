@@ -3,10 +3,10 @@ import { BRIEF_MS_MAX } from "../../system/program.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 
-/** What a clone has to know of its source. */
+/** What a member has to know about a server before it clones that server. */
 export interface SourceFacts {
   readonly major: number;
-  /** Where its tablespaces lie on its host. */
+  /** The absolute paths of the source's tablespaces, on the source's host. */
   readonly tablespaces: readonly string[];
 }
 
@@ -15,7 +15,7 @@ const STATEMENTS = [
   "SELECT pg_tablespace_location(oid) FROM pg_tablespace",
 ];
 
-/** Asks a server what has to be known before it is copied. */
+/** Queries the source of a clone for its major version and the locations of its tablespaces. */
 export async function askSource(
   binDirectory: string,
   source: ReplicationConnection,
@@ -32,6 +32,7 @@ export async function askSource(
   const [version = "", ...locations] = asked.value.lines;
   const major = Math.floor(Number(version) / 10_000);
   if (!(major > 0)) return err(`it reports the version '${version}'`);
-  // One in the data directory (`allow_in_place_tablespaces`) has no place of its own.
+  // A tablespace inside the data directory (`allow_in_place_tablespaces`) has a relative path, and needs no
+  // separate location.
   return ok({ major, tablespaces: locations.filter((location) => location.startsWith("/")) });
 }

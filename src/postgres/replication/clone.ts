@@ -1,3 +1,4 @@
+/** Clones a running server with `pg_basebackup`. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
@@ -10,16 +11,22 @@ import { mappingOption } from "../tablespaces.ts";
 export interface CloneRun {
   readonly binDirectory: string;
   readonly workDirectory: string;
-  /** The separate WAL directory, which `pg_wal` will link to. Null: inside the data directory. */
+  /**
+   * The separate WAL directory, which `pg_wal` will link to. Null if the WAL is to be inside the data
+   * directory.
+   */
   readonly walDirectory: string | null;
-  /** Where each tablespace of the source shall lie here. */
+  /** For each tablespace, its path on the source and the path of its copy on this host. */
   readonly tablespaces: readonly (readonly [location: string, place: string])[];
   readonly clusterId: ClusterId;
   readonly source: ReplicationConnection;
-  /** In bytes a second. Null: as fast as it can. */
+  /** The highest transfer rate, in bytes a second. Null if the rate is not limited. */
   readonly rateMax: number | null;
   readonly program: JobProgram;
-  /** `finishing`: all files have come. The rest of the WAL follows, and the sync. */
+  /**
+   * Reports the progress of the copy. In the phase `finishing` all files have arrived, and only the rest of
+   * the WAL and the sync to disk remain.
+   */
   readonly onProgress: (progress: CopyProgress, phase: "copying" | "finishing") => void;
 }
 
@@ -29,8 +36,9 @@ export interface CopyProgress {
 }
 
 /**
- * Clones a running server into `workDirectory`: with the WAL that makes the copy consistent, synced, marked as guacamole's and as a
- * standby. After a failure the copy is removed.
+ * Clones a running server into `workDirectory`. The copy includes the WAL that makes it consistent, is synced
+ * to disk, and gets guacamole's marker file and a `standby.signal`. If `pg_basebackup` fails, the copy is
+ * removed.
  */
 export async function runBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
   const copied = await copy(run);
@@ -41,8 +49,9 @@ export async function runBaseBackup(run: CloneRun): Promise<Result<void, Program
 }
 
 /**
- * Begins a copy, and gives it up as soon as data comes. So much must succeed before it does: the source lets this member in, has a
- * walsender to spare, and its files find their places here.
+ * Tests whether a clone can start: starts a copy, and cancels and removes it as soon as data arrives. Data
+ * arrives only if the source accepts this member's login and has a free WAL sender, and if the target
+ * directories on this host are usable.
  */
 export async function tryBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
   const begun = new AbortController();
@@ -52,7 +61,11 @@ export async function tryBaseBackup(run: CloneRun): Promise<Result<void, Program
   return begun.signal.aborted && !run.program.signal.aborted ? ok(undefined) : tried;
 }
 
-/** A slot keeps the WAL at the source that comes meanwhile. Where none is free, WAL is received as it comes, mostly in time. */
+/**
+ * Runs `pg_basebackup` with a temporary replication slot, which makes the source retain the WAL that is
+ * written during the copy. If that run fails before any data arrives, as when the source has no free slot, a
+ * second run uses no slot. That run streams the WAL as it is written, which is usually in time.
+ */
 async function copy(run: CloneRun): Promise<Result<void, ProgramFailure>> {
   let hasBegun = false;
   const onProgress: CloneRun["onProgress"] = (progress, phase) => {
@@ -94,14 +107,20 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
   return err(copied.error);
 }
 
-/** It can take minutes, and no pledge waits for it. */
+/**
+ * Removes the copy's data, WAL and tablespace directories. The removal can take minutes, so it is
+ * asynchronous, and no pledge has to wait for it.
+ */
 async function removeWork({ workDirectory, walDirectory, tablespaces }: CloneRun): Promise<void> {
   const places = tablespaces.map(([, place]) => place);
   for (const directory of [workDirectory, walDirectory, ...places])
     if (directory !== null) await rm(directory, { recursive: true, force: true });
 }
 
-/** Reads the progress lines of `pg_basebackup` and `pg_rewind`: `23013/30234 kB (76%)…`. */
+/**
+ * Parses a progress line of `pg_basebackup` or `pg_rewind`, such as `23013/30234 kB (76%)…`. Returns null for
+ * any other line.
+ */
 export function parseCopyProgress(line: string): CopyProgress | null {
   const match = /^\s*(\d+)\/(\d+) kB \(/.exec(line);
   if (match === null) return null;

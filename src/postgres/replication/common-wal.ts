@@ -1,9 +1,12 @@
 /**
- * Keeps the WAL that a forked server and its source have in common. `pg_rewind` removes segments that the source has already removed,
- * except those after the last common checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs
- * everything from there to the fork. Hard links keep the segments without space or time.
+ * Preserves, during a rewind, the WAL that a diverged server and its source have in common.
  *
- * Spare segments that are aside are kept in the same way. `pg_rewind` then removes only their names, and their blocks are freed later.
+ * `pg_rewind` removes the segments that the source has already removed, except those after the last common
+ * checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs all WAL from
+ * there to the point of divergence. Hard links preserve these segments at no cost in space or time.
+ *
+ * Unused spare segments that were renamed with the prefix `ASIDE` are linked in the same way. `pg_rewind`
+ * then removes only their names, and their blocks are freed later.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -16,19 +19,23 @@ import { parseWalSegment } from "../wal/wal-segments.ts";
 
 export interface CommonWal {
   readonly dataDirectory: string;
-  /** On the same file system, but outside the data directory. */
+  /** The directory for the hard links. It is on the WAL's file system, but outside the data directory. */
   readonly keptDirectory: string;
   readonly segmentBytes: number;
+  /** The timeline on which the server diverged from its source. */
   readonly forkTimeline: TimelineId;
+  /** The LSN at which the server diverged from its source. */
   readonly forkLsn: Lsn;
 }
 
 const STATUS_DIRECTORY = "archive_status";
 
 /**
- * Keeps every segment that ends before the fork, with its archive status.
+ * Hard-links every segment that ends before the point of divergence into `keptDirectory`, with its archive
+ * status file.
  *
- * @throws errors of the file system, for example if the WAL is on another one. Then nothing is kept.
+ * @throws errors of the file system, for example if `keptDirectory` and the WAL are on different file
+ * systems. Then no link remains.
  */
 export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonWal): void {
   rmSync(keptDirectory, { recursive: true, force: true });
@@ -50,7 +57,11 @@ export function keepCommonWal({ dataDirectory, keptDirectory, ...fork }: CommonW
   }
 }
 
-/** Durably restores missing segments. @returns how many of them have WAL. */
+/**
+ * Links the preserved segments that are missing from `pg_wal` back into it, with their archive status files,
+ * and syncs the directories.
+ * @returns the number of restored segments, without the spare ones.
+ */
 export function putCommonWalBack({
   dataDirectory,
   keptDirectory,
@@ -74,12 +85,15 @@ export function putCommonWalBack({
   return missing.filter((name) => !name.startsWith(ASIDE)).length;
 }
 
-/** The kept segments are not needed any more. */
+/** Removes the hard links, once the preserved segments are not needed. */
 export function forgetCommonWal(keptDirectory: string): void {
   rmSync(keptDirectory, { recursive: true, force: true });
 }
 
-/** The segment belongs to the common history, and does not contain the fork. */
+/**
+ * Checks whether a file is a WAL segment of the common history that ends at or before the point of
+ * divergence.
+ */
 function isCommon(name: string, { segmentBytes, forkTimeline, forkLsn }: ForkPlace): boolean {
   const segment = parseWalSegment(name, segmentBytes);
   return segment !== null && segment.timeline <= forkTimeline && segment.startLsn + segmentBytes <= forkLsn;

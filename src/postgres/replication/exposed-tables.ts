@@ -1,4 +1,7 @@
-/** Finds code of ordinary roles that PostgreSQL runs as the superuser for a subscription. Only catalogs are read. */
+/**
+ * Finds *exposed* tables: tables of ordinary roles with attached code (such as triggers or index expressions)
+ * that PostgreSQL would run as the superuser for a subscription. The queries read only catalogs.
+ */
 import type postgres from "postgres";
 import type { ExposedTable } from "../../cluster/replication/subscriptions.ts";
 import { withPartitions } from "./subscription-owner.ts";
@@ -6,8 +9,9 @@ import { withPartitions } from "./subscription-owner.ts";
 const NAMED_MAX = 5;
 
 /**
- * Whether a stored expression can do more than compute: it checks a domain, or calls a function that is written in SQL or a procedural
- * language, or one of PostgreSQL's own that acts or runs queries.
+ * Returns an SQL condition that is true if a stored expression can do more than compute a value. That is so
+ * if the expression checks a domain, calls a function that is written in SQL or a procedural language, or
+ * calls a built-in function that has side effects or runs queries.
  */
 const acts = (tree: string) => `(${tree}::text ~ 'COERCETODOMAIN ' OR EXISTS (
   SELECT FROM regexp_matches(${tree}::text, ':(?:op)?funcid (\\d+)', 'g') AS called
@@ -21,7 +25,11 @@ const IN_KEYS = `
 
 const IN_CHECKS = `EXISTS (SELECT FROM pg_constraint WHERE conrelid = class.oid AND ${acts("conbin")})`;
 
-/** A value of a domain may stand inside of an array, a composite or a range. From the few domains outward, once for all tables. */
+/**
+ * True if the table's row type contains a domain whose check or default can run code. The domain may be
+ * nested in an array, a composite type or a range. The query therefore works outward from the few domains,
+ * once for all tables.
+ */
 const IN_TYPES = `class.reltype IN (
   WITH RECURSIVE types (id) AS (
     SELECT pg_type.oid FROM pg_type LEFT JOIN pg_constraint ON contypid = pg_type.oid
@@ -41,7 +49,11 @@ const exposed = (tables: string, code: string) => `
   FROM pg_class AS class JOIN pg_namespace ON pg_namespace.oid = relnamespace JOIN pg_roles ON pg_roles.oid = relowner
   WHERE class.oid IN ${withPartitions(tables)} AND NOT rolsuper AND (${code}) ORDER BY 1 LIMIT ${NAMED_MAX}`;
 
-/** From 16 on a worker writes as the table's owner, unless the subscription says otherwise. */
+/**
+ * Selects the exposed tables of the subscription with the OID `$1`. From PostgreSQL 16 on, a worker writes as
+ * the table's owner unless the subscription has `run_as_owner`, so then only the code in indexes and
+ * partition keys matters.
+ */
 const SUBSCRIBED_QUERY = exposed(
   `SELECT srrelid FROM pg_subscription_rel JOIN pg_subscription ON pg_subscription.oid = srsubid
     JOIN pg_roles AS owner ON owner.oid = subowner WHERE srsubid = $1::text::oid AND owner.rolsuper`,
@@ -49,7 +61,11 @@ const SUBSCRIBED_QUERY = exposed(
     SELECT FROM pg_subscription WHERE oid = $1::text::oid AND to_jsonb(pg_subscription) @> '{"subrunasowner": false}')`,
 );
 
-/** Other tables are copied without a query, and so without a plan. */
+/**
+ * Selects the exposed tables of the publications in `$1`. Only tables with a row filter, partitions or
+ * published generated columns matter. The initial sync copies all other tables without a query, so the
+ * planner runs none of their code.
+ */
 const PUBLISHED_QUERY = exposed(
   `SELECT copied.oid FROM pg_publication_tables
     JOIN pg_namespace AS place ON place.nspname = schemaname
@@ -59,12 +75,18 @@ const PUBLISHED_QUERY = exposed(
   `${IN_KEYS} OR ${IN_CHECKS} OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = class.oid AND ${acts("stxexprs")})`,
 );
 
-/** The first few, in the subscription's database. None if its owner is no superuser. */
+/**
+ * Returns the first few exposed tables that a subscription writes to. `sql` is connected to the
+ * subscription's database. The list is empty if the subscription's owner is not a superuser.
+ */
 export async function readExposedHere(sql: postgres.Sql, id: number): Promise<readonly ExposedTable[]> {
   return [...(await sql.unsafe<ExposedTable[]>(SUBSCRIBED_QUERY, [String(id)]))];
 }
 
-/** The first few, in the database from which a subscription copies as the superuser. */
+/**
+ * Returns the first few exposed tables of these publications. `sql` is connected to the database from which a
+ * subscription copies as the superuser.
+ */
 export async function readExposedAtSource(
   sql: postgres.Sql,
   publications: readonly string[],

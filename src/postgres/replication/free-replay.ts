@@ -2,10 +2,15 @@ import type postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { FREE_REPLAY_QUERY } from "../probe-query.ts";
 
-/** How long a session takes to end that was told to, and replay to notice. */
+/** The time that a terminated session takes to exit, and that WAL replay takes to notice the exit. */
 const SESSION_END_MS = 5;
 
-/** Ends a pause of replay, or the sessions that it waits for, one after the other. */
+/**
+ * Unblocks a standby's WAL replay: resumes paused replay, or terminates the sessions that replay waits for,
+ * one after the other.
+ * @param onEnded is called with a description of each terminated session, and with null for a pause that was
+ * ended.
+ */
 export async function freeReplay(
   sql: postgres.Sql,
   clock: Clock,
@@ -14,10 +19,12 @@ export async function freeReplay(
   for (;;) {
     const ended = await sql.unsafe<{ session: string | null }[]>(FREE_REPLAY_QUERY);
     for (const { session } of ended) onEnded(session);
-    // After a pause of its own PostgreSQL shuts down.
+    // No further query follows a resume. If PostgreSQL had paused replay by itself, it shuts down when replay
+    // is resumed.
     if (ended.every(({ session }) => session === null)) return;
     await clock.sleep(SESSION_END_MS);
-    // Replay sleeps for up to a second before it looks whether they have ended; any signal wakes it.
+    // Replay sleeps for up to a second before it checks whether the sessions have exited. Any signal wakes
+    // it, and a reload sends one.
     await sql.unsafe("SELECT pg_reload_conf()");
     await clock.sleep(SESSION_END_MS);
   }

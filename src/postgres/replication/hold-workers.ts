@@ -1,25 +1,33 @@
 /**
- * Keeps the workers of subscriptions from starting, by a setting that a reload changes. `max_logical_replication_workers = 0` would take two
- * restarts, one of them of the new primary.
+ * Prevents the workers of subscriptions from starting, with a setting that a reload can change.
+ * `max_logical_replication_workers = 0` would take two restarts, one of them of the new primary.
  *
- * A worker loads `libpqwalreceiver` before anything else, by `dynamic_library_path`. A directory in front of that path has a file of this
- * name that is no library, so the worker ends, and PostgreSQL tries again five seconds later. Every other library is found as before.
+ * A worker loads `libpqwalreceiver` before anything else, and searches `dynamic_library_path` for it.
+ * guacamole puts a directory first in that path, with a decoy file of this name that is not a library. So the
+ * worker exits, and PostgreSQL starts another one five seconds later. Every other library is found as usual.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** PostgreSQL's log names it with each worker that ends. */
+/**
+ * The name of the decoy's directory. It explains itself, because PostgreSQL logs it for each worker that
+ * exits.
+ */
 const DIRECTORY = "subscriptions-await-their-pause";
 
-/** The parameter by which workers are held. */
+/** The parameter that is used to prevent workers from starting. */
 export const LIBRARY_PATH = "dynamic_library_path";
 
-/** Its value. The directory is beside PostgreSQL's configuration file. @param usual the value without the hold, if a file sets one. */
+/**
+ * Returns the value of `dynamic_library_path` that prevents workers from starting. The decoy's directory is
+ * beside PostgreSQL's configuration file.
+ * @param usual the value that the parameter has otherwise, if a configuration file sets one.
+ */
 export function heldLibraryPath(configFile: string, usual?: string | null): string {
   return `${join(dirname(configFile), DIRECTORY)}:${usual || "$libdir"}`;
 }
 
-/** The file is empty, so it needs no space. */
+/** Creates the decoy `libpqwalreceiver`. The file is empty, so it needs no disk space. */
 export function placeDecoy(configFile: string): void {
   const directory = join(dirname(configFile), DIRECTORY);
   mkdirSync(directory, { recursive: true, mode: 0o700 });

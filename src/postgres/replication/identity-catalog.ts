@@ -1,4 +1,7 @@
-/** Reads what decides whether published tables take UPDATE and DELETE. Only catalogs are read, so no table's lock holds it up. */
+/**
+ * Reads the replica identities of published tables, which decide whether PostgreSQL allows UPDATE and DELETE
+ * on them. Replica identities are read from the catalogs only, so no lock on a table blocks the queries.
+ */
 import type postgres from "postgres";
 import { namedTables } from "../../cluster/replication/publications.ts";
 import type {
@@ -17,7 +20,15 @@ const IS_KEY = "indisunique AND indisvalid AND indimmediate AND indpred IS NULL 
 const KEY_COLUMNS = "pg_attribute WHERE attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])";
 const IS_GENERATED = "attgenerated <> '' AND current_setting('server_version_num')::int >= 180000";
 
-/** `$1`: schema, name, and whether it has a filter or a list of columns. `$2`: schemas; null: all. Objects of `initdb` are never published. */
+/**
+ * Selects the published tables whose replica identity may be insufficient, with their keys.
+ *
+ * - `$1` is a JSON list of tables, each as its schema, its name, and whether it has a row filter or a column
+ *   list.
+ * - `$2` is a JSON list of the published schemas, or null if all tables are published.
+ *
+ * Objects that `initdb` creates (OIDs below 16384) are never published.
+ */
 const TABLES_QUERY = `
   WITH RECURSIVE published (id, is_narrowed) AS (
     SELECT pg_class.oid, (named->>2)::bool FROM json_array_elements($1::text::json) AS named
@@ -42,7 +53,11 @@ const TABLES_QUERY = `
     SELECT FROM pg_index WHERE indrelid = class.oid AND indisprimary AND ${IS_KEY} AND NOT EXISTS (SELECT FROM ${KEY_COLUMNS} AND ${IS_GENERATED})))
   ORDER BY 1, 2`;
 
-/** Rejects if they cannot be read. @param changes their tables are read, too. */
+/**
+ * Reads the publications of the connected database, and the replica identities of their tables. Rejects if
+ * they cannot be read.
+ * @param changes planned changes of publications, whose tables are read too.
+ */
 export async function readIdentities(
   sql: postgres.Sql,
   changes: PublicationChanges = {},
@@ -67,7 +82,10 @@ export async function readIdentities(
   return { publications, tables };
 }
 
-/** Rejects if they cannot be read. */
+/**
+ * Reads the facts that are needed to predict the effect of planned changes of publications. Rejects if the
+ * facts cannot be read.
+ */
 export async function readPublicationFacts(
   sql: postgres.Sql,
   changes: PublicationChanges,
@@ -75,7 +93,8 @@ export async function readPublicationFacts(
 ): Promise<PublicationFacts> {
   const slots = await sql.unsafe("SELECT FROM pg_replication_slots WHERE database = current_database()");
   const identities = await readIdentities(sql, changes);
-  // Somebody waits for the answer, and a migration may hold its lock for hours.
+  // The next queries do not wait for locks, because a user waits for the answer, and a schema migration may
+  // hold a table's lock for hours.
   await sql.unsafe("SET lock_timeout = 1");
   return {
     ...identities,

@@ -1,4 +1,7 @@
-/** The primary's side of `pause-subscriptions.ts`. */
+/**
+ * Pauses subscriptions on a running primary after a restore, and lists those that are still paused.
+ * `pause-subscriptions.ts` has the statements, and pauses subscriptions in a recovered copy.
+ */
 import type postgres from "postgres";
 import {
   DONE_PREFIX,
@@ -8,7 +11,10 @@ import {
 } from "../../cluster/replication/paused-subscriptions.ts";
 import { MARK, PAUSE } from "./pause-subscriptions.ts";
 
-/** Of subscriptions that somebody has enabled or dropped. */
+/**
+ * Drops the replication origins that record a pause, for subscriptions that somebody has enabled or dropped
+ * since.
+ */
 const FORGET_MARKS = `
   SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin
   WHERE starts_with(roname, 'guacamole_paused_') AND roname NOT IN (SELECT ${MARK} FROM pg_subscription WHERE NOT subenabled)`;
@@ -19,10 +25,11 @@ const MARKED_QUERY = `
   WHERE NOT subenabled ORDER BY datname, subname`;
 
 /**
- * On a primary: the subscriptions that are still paused. Data that needed no recovery was never in `pauseInCopy`, so they are paused here,
- * once for each restore. Rejects with PostgreSQL's message.
+ * Returns the subscriptions on a primary that are still paused. Restored data that needed no recovery never
+ * went through `pauseInCopy`, so this function also pauses the subscriptions, once for each restore. Rejects
+ * with PostgreSQL's message.
  *
- * @param pause that of the latest restore. Null: none is known.
+ * @param pause the pause of the latest restore. Null if no restore is known.
  */
 export async function keepPaused(
   sql: postgres.Sql,
@@ -33,7 +40,11 @@ export async function keepPaused(
   return [...(await sql.unsafe<SubscriptionPlace[]>(MARKED_QUERY))];
 }
 
-/** That it was done is part of the same transaction: a failover loses both, or neither. */
+/**
+ * Drops the pause's logical slots and disables all subscriptions, unless this data has had that pause
+ * already. The replication origin that records the pause as done is created in the transaction that disables
+ * the subscriptions, so a failover loses both or neither.
+ */
 async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
   const { slots = [], slotsSinceMs = Number.POSITIVE_INFINITY } = pause;
   const done = doneMarkOf(pause);
@@ -47,11 +58,15 @@ async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> 
     ${PAUSE};
     SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}');
     SELECT pg_replication_origin_create('${done}')`);
-  // Under a supervisor of an older release workers have started, and one that copies a table would notice it only afterwards.
+  // Under a supervisor of an older release, workers have already started. A worker that is copying a table
+  // would notice the pause only after the copy.
   await sql.unsafe("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL");
 }
 
-/** A slot that is in use cannot be dropped, and its consumer connects again at once. */
+/**
+ * Drops each of the logical slots in `$1`, or terminates its WAL sender if the slot is in use. A slot in use
+ * cannot be dropped, and its consumer reconnects at once, so the statement is repeated quickly.
+ */
 const END_OR_DROP = `
   SELECT CASE WHEN active THEN pg_terminate_backend(active_pid)::text ELSE pg_drop_replication_slot(slot_name)::text END
   FROM pg_replication_slots WHERE slot_type = 'logical' AND slot_name = ANY (string_to_array($1, ','))`;

@@ -1,32 +1,44 @@
 /**
- * Lists a primary's shared buffers with the library of `pg_buffercache`. Its function is a temporary one, in a transaction that is rolled back.
- * So no other session or dump sees it, and nothing waits for a synchronous standby.
+ * Lists the blocks in a primary's shared buffers, with the library of `pg_buffercache`. The library's
+ * function is created as a temporary function, in a transaction that is rolled back. So no other session or
+ * dump sees the function, and nothing waits for a synchronous standby.
  */
 import { type HotPart, PART_BLOCKS } from "../../cluster/replication/hot-blocks.ts";
 import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 import { errorCode } from "../probe-session.ts";
 
-/** The sum grows whenever other blocks can have come into shared buffers. */
+/** Selects a sum that grows whenever other blocks may have entered shared buffers. */
 export const TURNOVER_QUERY =
   "SELECT sum(blks_read + tup_inserted + tup_updated)::float8 AS turnover FROM pg_stat_database";
 
-/** Before PostgreSQL 17 no setting keeps these from firing. */
+/**
+ * Selects the event triggers that `CREATE FUNCTION` would fire despite `session_replication_role = replica`.
+ * Before PostgreSQL 17, no setting prevents them from firing.
+ */
 const TRIGGERS_QUERY = `
   SELECT evtname FROM pg_event_trigger
   WHERE evtenabled IN ('A', 'R') AND evtevent LIKE 'ddl%' AND (evttags IS NULL OR 'CREATE FUNCTION' = ANY (evttags))
     AND current_setting('event_triggers', true) IS DISTINCT FROM 'off'`;
 
-/** These cover 256 GB of files, and take at most 30 MB in each member. */
+/**
+ * The most file parts in a list. This number of parts covers 256 GB of files, and takes at most 30 MB of
+ * memory in each member.
+ */
 const PARTS_MAX = 32_768;
 const DEADLINE_MS = 300_000;
 const UNDEFINED_FILE = "58P01";
 const SETTINGS = { session_replication_role: "replica", lock_timeout: "1000", work_mem: "64MB" };
 
+/**
+ * Returns an SQL aggregate for the blocks of a file part that meet the condition, as a hexadecimal bitmap.
+ */
 const blocksWhere = (condition: string) => `
   coalesce(ltrim(substr(encode(bit_send(
     bit_or(1::bit(${PART_BLOCKS}) << (block % ${PART_BLOCKS})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
 
-// LOAD fails without writing WAL. In a select list the function streams its rows, while in FROM they would fill a temporary file.
+// Lists the buffered blocks by file part, hottest part first. `LOAD` comes first, because it fails without
+// writing WAL if the library is missing. The function is called in a select list, where it streams its rows.
+// In `FROM`, the rows would fill a temporary file.
 const LIST_SCRIPT = `
   LOAD '$libdir/pg_buffercache';
   BEGIN;
@@ -48,12 +60,19 @@ const LIST_SCRIPT = `
 type Row = Omit<HotPart, "tiers"> & { reused: string; others: string; buffers: number };
 
 export interface ListedBuffers {
-  /** The hottest come first, each with its first two tiers. */
+  /**
+   * The file parts with blocks in shared buffers, hottest first. Each part has two tiers: the blocks that
+   * were used more than once, and the other buffered blocks.
+   */
   readonly parts: readonly HotPart[];
   readonly bufferCount: number;
 }
 
-/** @throws {Error} if the library is missing, an event trigger would fire, or the server does not answer. */
+/**
+ * Lists the blocks in the server's shared buffers.
+ * @throws {Error} if the library of `pg_buffercache` is missing, an event trigger would fire, or the server
+ * does not answer.
+ */
 export async function listBuffers(server: SuperuserServer, home: SuperuserHome): Promise<ListedBuffers> {
   const ask = queriesWithin(server, home, DEADLINE_MS, SETTINGS);
   const [trigger] = await ask<{ evtname: string }>(home.database, TRIGGERS_QUERY);

@@ -1,4 +1,6 @@
-/** What is read of subscriptions and logical slots: on this server, and on publishers. */
+/**
+ * The queries that read subscriptions, logical slots and published tables, on this server and on publishers.
+ */
 
 import type { TableForm } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedSubscription } from "../../cluster/replication/subscriptions.ts";
@@ -10,24 +12,40 @@ import { OWNERSHIP } from "./subscription-owner.ts";
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
 const THIS_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_database())";
-/** `remote_write` does not wait for a standby's disk. */
+/**
+ * True if a subscription's commits wait until the synchronous standbys have flushed them. `remote_write` is
+ * not in the list, because it does not wait for a standby's disk.
+ */
 const IS_SAFE = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
-/** A promoted copy of a server has the same system identifier. */
+/**
+ * The columns that identify a running server. They include the start time, because a promoted copy of a
+ * server has the same system identifier.
+ */
 const SERVER =
   "(SELECT system_identifier::text FROM pg_control_system()) AS system, extract(epoch FROM pg_postmaster_start_time())::float8 AS started";
 
-/** `PublisherSlot`. Older servers lack some columns. */
+/**
+ * The column `slots`, with all replication slots as `PublisherSlot` objects. Some values are read through
+ * `to_jsonb`, because older servers lack their columns.
+ */
 const SLOTS = `
   (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'isInUse', active,
       'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
       'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn)), '[]')
     FROM (SELECT *, to_jsonb(pg_replication_slots) AS row FROM pg_replication_slots) AS slots) AS slots`;
 
-/** Of a connection string as guacamole writes it: its hosts and ports. Those of this cluster's own socket differ by member. */
+/**
+ * Returns an SQL expression for a subscription's publisher: the hosts and ports in a connection string that
+ * guacamole has written. The value is empty for this cluster's Unix socket, whose path and port differ
+ * between members.
+ */
 const publisherOf = (subscription: string) => `
   CASE WHEN ${subscription}.subconninfo ~ '^host=''?/' THEN '' ELSE split_part(${subscription}.subconninfo, ' user=', 1) END`;
 
-/** The subscriptions with the names in `$1`, and all slots. Since 19 one may have a foreign server, and no connection string. */
+/**
+ * Selects the subscriptions with the names in `$1`, and all replication slots. Since PostgreSQL 19, a
+ * subscription may have a foreign server instead of a connection string.
+ */
 export const LOGICAL_QUERY = `
   SELECT
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
@@ -54,10 +72,11 @@ export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedS
   readonly socketDirectory: string;
   readonly port: number;
   readonly subscriptions: readonly (Omit<ObservedSubscription, "record"> & { readonly name: string })[];
+  /** The names of the replication origins that record that a declared logical slot was created. */
   readonly marks: readonly string[];
 }
 
-/** From that row. */
+/** Converts the row of `LOGICAL_QUERY` into an observation. */
 export function parseLogicalRow(
   row: LogicalRow,
 ): Omit<ObservedLogical, "publishers" | "publications" | "identities"> {
@@ -77,22 +96,32 @@ export const DATABASES_QUERY = `
   SELECT coalesce(json_agg(datname ORDER BY datname), '[]') AS databases
   FROM pg_database WHERE datallowconn AND NOT datistemplate`;
 
-/** A worker has heard its publisher once it is connected. The one for sequences, since 19, has no table and no leader either. */
+/**
+ * Joins each subscription with its statistics and its leader apply worker. A worker has a `received_lsn` once
+ * it is connected to its publisher. The join checks `worker_type`, because the worker for sequences (since
+ * PostgreSQL 19) has no table and no leader either.
+ */
 const WORKERS = `
   pg_subscription
     JOIN pg_stat_subscription_stats AS stats ON stats.subid = pg_subscription.oid
     LEFT JOIN pg_stat_subscription AS worker
       ON worker.subid = pg_subscription.oid AND worker.relid IS NULL AND to_jsonb(worker)->>'leader_pid' IS NULL
         AND coalesce(to_jsonb(worker)->>'worker_type', 'apply') = 'apply'`;
-/** The columns have other names since 19. */
+/**
+ * The sum of a subscription's error counters. The columns are matched by a pattern, because they have other
+ * names since PostgreSQL 19.
+ */
 const ERRORS =
   "(SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE '%error_count') AS errors";
-/** Since 19 that catalog has sequences, too. */
+/**
+ * The `FROM` clause for a subscription's tables. It leaves out sequences, which `pg_subscription_rel` also
+ * lists since PostgreSQL 19.
+ */
 const SUBSCRIBED = `FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid
   AND NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = srrelid)`;
 const COPYING = `${SUBSCRIBED} AND srsubstate NOT IN ('r', 's')`;
 
-/** The subscriptions of the connected database, as they are now. */
+/** Selects the current state of each subscription of the connected database. */
 export const SUBSCRIPTIONS_QUERY = `
   SELECT current_database() AS database, pg_subscription.subname AS name, subslotname AS slot,
     worker.received_lsn IS NOT NULL AS "isRunning",
@@ -103,7 +132,10 @@ export const SUBSCRIPTIONS_QUERY = `
     (SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE 'confl\\_%') AS conflicts
   FROM ${WORKERS} WHERE subdbid = ${THIS_DATABASE} ORDER BY pg_subscription.subname`;
 
-/** `SubscriptionSample` of all databases, without their tables. */
+/**
+ * Selects a `SubscriptionSample` for each subscription of every database. It reads nothing about the
+ * subscribed tables.
+ */
 export const SAMPLES_QUERY = `
   SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
     subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS},
@@ -112,7 +144,7 @@ export const SAMPLES_QUERY = `
     (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
   FROM ${WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
 
-/** Of the subscription `$1` in the connected database: the facts of a `LeftSlot`. */
+/** Selects the facts for a `LeftSlot`, before the subscription `$1` of the connected database is dropped. */
 export const LEAVING_QUERY = `
   SELECT own.oid::int8::float8 AS id, subslotname AS slot, subconninfo AS conninfo,
     coalesce(obj_description(own.oid, 'pg_subscription'), '') AS comment,
@@ -121,7 +153,10 @@ export const LEAVING_QUERY = `
       (SELECT remote_lsn FROM pg_replication_origin_status WHERE external_id = 'pg_' || own.oid)) - '0/0'::pg_lsn)::float8 AS "receivedLsn"
   FROM pg_subscription AS own WHERE subname = $1 AND subdbid = ${THIS_DATABASE} AND subslotname IS NOT NULL`;
 
-/** Of the connected database's subscriptions: `ProgressMarks.copy`. */
+/**
+ * Selects the progress of the initial table sync (`ProgressMarks.copy`) for each subscription of the
+ * connected database.
+ */
 export const COPIES_QUERY = `
   SELECT oid::int8::float8 AS id, subname AS name, subslotname AS slot,
     nullif((SELECT count(*) ${COPYING}), 0) || ' ' || (
@@ -130,7 +165,10 @@ export const COPIES_QUERY = `
       WHERE subid = pg_subscription.oid AND worker.relid IS NOT NULL) AS copy
   FROM pg_subscription WHERE subdbid = ${THIS_DATABASE}`;
 
-/** The end of the server's log: the collector's file, or else the one beside guacamole's configuration. */
+/**
+ * Reads the last 256 kB of the server's log. The log is the logging collector's file, or else the file beside
+ * guacamole's configuration of the server.
+ */
 export const LOG_TAIL_QUERY = `
   SELECT pg_read_binary_file(path, greatest(0, (pg_stat_file(path, true)).size - 262144), 262144, true) AS tail,
     coalesce(substring(path FROM '[.](csv|json)$') || 'log', 'stderr') AS format
@@ -141,7 +179,7 @@ const columnsOf = (columns: string) => `
       'type', format_type(atttypid, atttypmod), 'isRequired', attnotnull AND NOT atthasdef AND attidentity = ''))
     FROM pg_attribute WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND ${columns})`;
 
-/** Tables by a JSON list of schema and name (\`$1\`). */
+/** Selects the columns and keys of the tables in `$1`, which is a JSON list of pairs of schema and name. */
 export const TABLES_QUERY = `
   SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")},
       'keys', (SELECT coalesce(json_agg(key.names), '[]') FROM pg_index, LATERAL (
@@ -156,21 +194,31 @@ export const TABLES_QUERY = `
   WHERE relkind IN ('r', 'p')
     AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
 
-/** Of a table (`$1`), its partitions and its heirs: the quoted names of those that store rows. */
+/**
+ * Selects the quoted names of the tables that store rows, among the table `$1`, its partitions and the tables
+ * that inherit from it.
+ */
 export const PARTS_QUERY = `
   WITH RECURSIVE parts (id) AS (SELECT $1::text::regclass::oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id)
   SELECT id::regclass::text AS name FROM parts JOIN pg_class ON pg_class.oid = id WHERE relkind = 'r' AND relpersistence <> 't'`;
 
-/** On the publisher, first. */
+/**
+ * The first query on a publisher. It selects the server's role, version, identity, replication slots and WAL
+ * position.
+ */
 export const PUBLISHER_QUERY = `
   SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS},
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'::pg_lsn)::float8 AS lsn`;
 
-/** On the publisher: what these publications contain, and the entries that publish each table (`cluster/replication/table-record.ts`). */
+/**
+ * Returns the query that reads, on a publisher, the tables of these publications and the catalog entries that
+ * publish each table (`cluster/replication/table-record.ts`).
+ */
 export function publishedQuery(publications: readonly string[], major: number): string {
   const asked = namesIn(literal(JSON.stringify(publications)));
   const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
-  // These rows are written anew when a partition is attached again, or a table comes back to its schema.
+  // The `xmin` of the `pg_inherits` and `pg_depend` rows is part of an entry, because PostgreSQL writes these
+  // rows anew when a partition is attached again, or a table returns to its schema.
   const attached = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${family})`;
   const schemas = `
     UNION ALL SELECT concat('s', entry.oid, 'n', placed.xmin, CASE WHEN objid <> pg_class.oid THEN ${attached} END)
@@ -204,7 +252,11 @@ export interface Published {
   })[];
 }
 
-/** @param system the publisher's identifier, to include the entries that were replaced there. Null: without them. */
+/**
+ * Returns the catalog entries that publish each table.
+ * @param system the publisher's system identifier, to include the earlier entries that the publications
+ * record as replaced on that system. If null, replaced entries are left out.
+ */
 export function entriesOf({ comments, tables }: Published, system: string | null): TableEntries {
   const records = comments.flatMap((each) => readComment(each).record ?? []);
   return withReplaced(

@@ -1,4 +1,7 @@
-/** Publications, subscriptions and logical slots of one database, read and changed over a connection to it. */
+/**
+ * Reads and changes the publications, subscriptions and logical slots of one database, over a connection to
+ * that database.
+ */
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -45,7 +48,10 @@ import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql
 import { publicationSql, readPublications } from "./publication-catalog.ts";
 import type { JudgeFilters } from "./row-filter-trial.ts";
 
-/** Rejects if it cannot be read. */
+/**
+ * Reads the logical replication objects of the connected database, and queries the publisher of each declared
+ * subscription. Rejects if the database cannot be read.
+ */
 export async function readLogical(
   sql: postgres.Sql,
   { publications = {}, subscriptions = {} }: NonNullable<InsideQuestion["logical"]>,
@@ -100,7 +106,9 @@ async function describePublisher(
   const sent = new Map(tables.map((each) => [nameOf(each), each.columns]));
   const hasSentKey = (table: TableForm) =>
     table.keys?.some((key) => key.every((column) => Object.hasOwn(sent.get(nameOf(table)) ?? {}, column)));
-  // A new subscription may add to the rows of other publishers: with a key, PostgreSQL refuses a row that it has.
+  // A table that is about to be copied into must be empty, with one exception. A new subscription may add to
+  // the rows from other publishers if the table has a key whose columns are published, because PostgreSQL
+  // then refuses a duplicate row.
   for (const each of (here?.tables ?? []).filter(
     (table) => isNew(table) && (present !== undefined || !hasSentKey(table)),
   ))
@@ -121,9 +129,11 @@ async function describePublisher(
 }
 
 /**
- * A query would have the planner run functions of the table's owner as the superuser: those in indexes, statistics and partition keys.
- * COPY of a table plans nothing and refuses a view. Into a device that is always full it fails with its first rows, and succeeds if there
- * are none. A table that is locked may have some.
+ * Checks whether a table has rows, without running a query on it. A query would make the planner run
+ * functions of the table's owner as the superuser: those in indexes, statistics and partition keys. `COPY` of
+ * a table plans nothing, and refuses a view. A `COPY` to `/dev/full` fails at the first rows, and succeeds if
+ * there are none. Any other error from PostgreSQL, as for a locked table, also returns true, because the
+ * table may have rows.
  */
 async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise<boolean> {
   try {
@@ -138,7 +148,10 @@ async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise
   }
 }
 
-/** The subscriptions of the connected database now. Only a publisher knows how far one is behind. */
+/**
+ * Returns the current state of each subscription of the connected database. The publishers are queried too,
+ * because only a publisher knows how far its subscription lags.
+ */
 export async function readSubscriptionStates(
   sql: postgres.Sql,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
@@ -154,7 +167,9 @@ export async function readSubscriptionStates(
   );
 }
 
-/** The marks of the connected database's subscriptions, by their ids. */
+/**
+ * Returns the progress indicators of each subscription of the connected database, by the subscription's OID.
+ */
 export async function readProgressMarks(
   sql: postgres.Sql,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
@@ -171,10 +186,15 @@ export async function readProgressMarks(
   return Promise.all(rows.map(marksOf));
 }
 
-/** The WAL of an idle publisher may end inside a record. */
+/**
+ * A lag of up to this size is treated as none, because the WAL of an idle publisher may end inside a record.
+ */
 const UNFINISHED_BYTES = 16_384;
 
-/** Null: it is not declared, or its publisher does not answer or does not have its slot. */
+/**
+ * Queries a subscription's publisher for the subscription's lag. Returns null if the subscription is not
+ * declared, or its publisher does not answer or does not have its slot.
+ */
 async function askLag(
   { name, slot }: Pick<SubscriptionState, "name" | "slot">,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
@@ -190,11 +210,17 @@ async function askLag(
     : { confirmedLsn, behindBytes: Math.max(0, asked.value.lsn - confirmedLsn) };
 }
 
-/** Prepared, the protocol takes a single statement. */
+/**
+ * The driver's options for a prepared statement, for which the protocol accepts only a single SQL statement.
+ */
 const ALONE = { prepare: true, simple: false };
 const PUBLISHER_DEADLINE = "10s";
 
-/** Rejects with PostgreSQL's message. */
+/**
+ * Executes one change of a publication, a subscription or a logical slot. If the publisher does not answer
+ * when a subscription is dropped, the slot is recorded as leftover, and the subscription is dropped without
+ * it. Rejects with PostgreSQL's message.
+ */
 export async function carryOutLogical(
   sql: postgres.Sql,
   statement: LogicalStatement,
@@ -210,7 +236,8 @@ export async function carryOutLogical(
     conninfo: string;
     comment: string;
   };
-  // First: also a drop that fails ends the worker, and takes the position of its origin.
+  // The slot's facts are read first, because even a `DROP SUBSCRIPTION` that fails stops the worker and loses
+  // the position of the replication origin.
   const [leaving] = await sql.unsafe<Leaving[]>(LEAVING_QUERY, [subscription]);
   try {
     await sql.unsafe(`SET statement_timeout = '${PUBLISHER_DEADLINE}'`);
@@ -227,7 +254,11 @@ export async function carryOutLogical(
   }
 }
 
-/** Its record tells subscribers which tables have stayed in it, although their entries are new. */
+/**
+ * Changes a publication in one transaction, and records in its comment which catalog entries were replaced.
+ * From that record, subscribers know which tables have stayed in the publication although their entries are
+ * new.
+ */
 async function changePublication(
   sql: postgres.Sql,
   statement: PublicationStatement,
@@ -265,7 +296,11 @@ async function carryOut(
   else await run(sql);
 }
 
-/** Creates the slot of a subscription to another database of this server, over a connection to that. It stays only if `subscribe` succeeds. */
+/**
+ * Creates the slot for a subscription to another database of this server, and then calls `subscribe`.
+ * `source` is a connection to that other database. The slot is dropped again if PostgreSQL refuses the
+ * subscription.
+ */
 export async function withOwnSlot(
   source: postgres.Sql,
   slot: string,
@@ -276,7 +311,7 @@ export async function withOwnSlot(
   try {
     await subscribe();
   } catch (error) {
-    // Without PostgreSQL's answer the subscription may exist.
+    // The slot stays if the error is not PostgreSQL's answer, because the subscription may then exist.
     if (error instanceof postgres.PostgresError) await source.unsafe(slotRemoval(slot));
     throw error;
   }

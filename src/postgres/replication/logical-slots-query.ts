@@ -1,8 +1,10 @@
 /**
- * Logical slots, and the physical ones that members stream through: with the prefix `$1`, but not `$2`. The columns `failover` and `synced`
- * exist since 17. A copy is temporary until it is complete.
+ * Selects the logical slots, and the physical slots that members stream through, whose names have the prefix
+ * `$1` but not the prefix `$2`. The columns `failover` and `synced` exist since PostgreSQL 17. A standby's
+ * synchronized copy of a slot is temporary until it is complete.
  *
- * @see https://www.postgresql.org/docs/current/logicaldecoding-explanation.html#LOGICALDECODING-REPLICATION-SLOTS-SYNCHRONIZATION
+ * @see
+ * https://www.postgresql.org/docs/current/logicaldecoding-explanation.html#LOGICALDECODING-REPLICATION-SLOTS-SYNCHRONIZATION
  */
 export const LOGICAL_SLOTS_QUERY = `
   WITH slots AS MATERIALIZED (
@@ -35,7 +37,8 @@ export const LOGICAL_SLOTS_QUERY = `
       WHERE slot_type = 'physical' AND starts_with(slot_name::text, $1) AND NOT starts_with(slot_name::text, $2)) AS members`;
 
 /**
- * A copy is complete once the consumer has passed a point at which PostgreSQL wrote down the running transactions. It does so every 15
- * seconds, and not on an idle server.
+ * Writes a WAL record of the running transactions. A standby's copy of a logical slot is complete only once
+ * the slot's consumer has passed such a record. PostgreSQL writes one by itself every 15 seconds, but not on
+ * an idle server.
  */
 export const MARK_STATEMENT = "SELECT pg_log_standby_snapshot()";

@@ -1,4 +1,4 @@
-/** Writes changes of subscriptions and logical slots as SQL. */
+/** Renders changes of subscriptions and logical slots as SQL. */
 import { unreachable } from "../../base/assert.ts";
 import { slotMark } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement, SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
@@ -6,18 +6,27 @@ import { identifier, literal } from "../quote-sql.ts";
 import { ownerChange, roleRemoval } from "./subscription-owner.ts";
 
 export interface LogicalSql {
-  /** One statement each, for the extended protocol. */
+  /** The statements. Each text is a single statement, as the extended query protocol requires. */
   readonly texts: readonly string[];
-  /** All or none of them. Absent: PostgreSQL refuses them in a transaction. */
+  /**
+   * True if the statements must run in one transaction. If absent, they run one by one, because PostgreSQL
+   * refuses some of them in a transaction.
+   */
   readonly isTransaction?: true;
 }
 
-/** A new slot waits for all open transactions, as for a lock. One that is given up on a publisher may be left there. */
+/**
+ * Turns the timeouts off for the creation of a slot. A new slot waits for all open transactions, in the same
+ * way as for a lock. If the creation is cancelled, the slot may remain on the publisher.
+ */
 const PATIENT = ["SET lock_timeout = 0", "SET statement_timeout = 0"];
-/** The next primary must know of the mark. */
+/**
+ * Makes the next commit wait for the synchronous standbys, because the next primary must have the replication
+ * origin that records a slot's creation.
+ */
 const REPLICATED = "SET synchronous_commit = on";
 
-/** @param major of PostgreSQL. */
+/** Renders one change of a subscription or a logical slot. @param major the major version of PostgreSQL. */
 export function renderLogicalStatement(
   statement: SubscriptionStatement | SlotStatement,
   major: number,
@@ -25,7 +34,10 @@ export function renderLogicalStatement(
   return "subscription" in statement ? ofSubscription(statement) : { texts: ofSlot(statement, major) };
 }
 
-/** From 17 on standbys get a copy of it. */
+/**
+ * Returns the statements that create a logical slot. From PostgreSQL 17 on it is a failover slot, which
+ * standbys synchronize.
+ */
 export function slotCreation(slot: string, plugin: string, major: number): readonly string[] {
   const isKept = major >= 17 ? ", false, false, true" : "";
   return [
@@ -34,14 +46,15 @@ export function slotCreation(slot: string, plugin: string, major: number): reado
   ];
 }
 
-/** It fails while a consumer is connected. */
+/** Returns the statement that drops a slot. The statement fails while a consumer is connected. */
 export function slotRemoval(slot: string): string {
   return `SELECT pg_drop_replication_slot(${literal(slot)})`;
 }
 
 function ofSlot(statement: SlotStatement, major: number): readonly string[] {
   const mark = literal(slotMark(statement.slot));
-  // A look may come between the end of a creation and its mark, and then two sessions set it.
+  // The replication origin may exist already. guacamole may read the catalog after the slot is created but
+  // before its origin is, and then two sessions create the origin.
   const once = `BEGIN PERFORM pg_replication_origin_create(${mark}); EXCEPTION WHEN unique_violation THEN NULL; END`;
   const marking = [REPLICATED, `DO ${literal(once)}`];
   switch (statement.kind) {
@@ -70,7 +83,8 @@ function ofSubscription(statement: SubscriptionStatement): LogicalSql {
         `enabled = ${isEnabled}`,
         `copy_data = ${copiesData}`,
         `slot_name = ${literal(slot)}`,
-        // The publisher never sends again what was confirmed.
+        // The subscription must confirm only what the synchronous standbys have, because a publisher never
+        // resends a confirmed change.
         "synchronous_commit = on",
         ...(ownSource === null ? [] : ["create_slot = false"]),
         ...(isKept ? ["failover = true"] : []),

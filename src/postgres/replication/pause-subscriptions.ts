@@ -1,32 +1,41 @@
 /**
- * Disables the subscriptions of restored data (`cluster/replication/paused-subscriptions.ts`). Each gets a replication origin as a mark, so every later
- * primary knows why. `pg_subscription` is shared by all databases: unlike ALTER SUBSCRIPTION, one UPDATE reaches them all.
+ * Disables the subscriptions of restored data (`cluster/replication/paused-subscriptions.ts`). A replication
+ * origin for each subscription records the pause, so every later primary knows why the subscription is
+ * disabled. `pg_subscription` is shared by all databases, so one `UPDATE` reaches all subscriptions, which
+ * `ALTER SUBSCRIPTION` cannot.
  */
 
 import { err, ok, type Result } from "../../base/result.ts";
 import { saidOf } from "../parameters/try-config.ts";
 import { runScratch, type ScratchServer } from "../scratch-server.ts";
 
-/** The name of a subscription's mark, as SQL. */
+/** The SQL expression for the name of the replication origin that records a subscription's pause. */
 export const MARK = "'guacamole_paused_' || pg_subscription.oid";
 
-/** One transaction, on one line: a single-user server ends a command there. */
+/**
+ * Creates the replication origins and disables all subscriptions, in one transaction. The text is one line,
+ * because a single-user server ends a command at a line break.
+ */
 export const PAUSE = [
   `SELECT pg_replication_origin_create(${MARK}) FROM pg_subscription WHERE ${MARK} NOT IN (SELECT roname FROM pg_replication_origin)`,
   "UPDATE pg_subscription SET subenabled = false WHERE subenabled",
 ].join("; ");
 
-/** Whatever the cluster's configuration says. */
+/** The settings of a single-user server. They override the cluster's configuration. */
 export const ALONE = {
   synchronous_commit: "local",
   default_transaction_read_only: "off",
   search_path: "pg_catalog",
   statement_timeout: "0",
-  // A prepared transaction may hold a subscription, and nobody could end it.
+  // A prepared transaction may hold a lock on a subscription, and in single-user mode nobody could end that
+  // transaction.
   lock_timeout: "10s",
 };
 
-/** After a server has ended its recovery, and was shut down. The error says why it failed. */
+/**
+ * Pauses the subscriptions of a recovered copy, in single-user mode. The copy's server must have finished
+ * recovery and shut down. The error says why the pause failed.
+ */
 export async function pauseInCopy({ scratch }: ScratchServer): Promise<Result<null, string>> {
   const paused = await runScratch({ ...scratch, settings: { ...scratch.settings, ...ALONE } }, PAUSE);
   if (paused.ok) return ok(null);

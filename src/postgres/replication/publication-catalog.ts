@@ -1,4 +1,4 @@
-/** The declared publications of the connected database: how they are read, and their changes as SQL. */
+/** Reads the declared publications of the connected database, and renders their changes as SQL. */
 import postgres from "postgres";
 import { err } from "../../base/result.ts";
 import type { PublicationSpec } from "../../cluster/replication/logical-replication.ts";
@@ -18,7 +18,11 @@ import { EXACT_NUMBERS, type JudgeFilters } from "./row-filter-trial.ts";
 
 type Declared = Readonly<Record<string, PublicationSpec | null>>;
 
-/** @param filter the field of a table that has its row filter. */
+/**
+ * Returns the query for the publications that meet `condition`.
+ * @param filter the key and value, as arguments of `json_build_object`, that describe each table's row
+ * filter.
+ */
 export const publicationsQuery = (filter: string, condition: string) => `
   SELECT
     (SELECT json_agg(json_build_object(
@@ -43,7 +47,11 @@ const PUBLICATIONS_QUERY = publicationsQuery(
   "pubname IN (SELECT json_array_elements_text($1::text::json))",
 );
 
-/** Of the named tables, those that exist. In a filter, PostgreSQL 18 replaces a virtual column with its expression. */
+/**
+ * Selects those of the tables in `$1` that exist, with their column definitions, the tables that inherit from
+ * them, and the settings that affect literals. A virtual column's definition includes its expression, because
+ * PostgreSQL 18 replaces the column with that expression in a row filter.
+ */
 const TABLES_QUERY = `
   SELECT nspname AS schema, relname AS table,
     (SELECT coalesce(string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
@@ -64,11 +72,15 @@ const TABLES_QUERY = `
 
 interface TableRow extends TableName {
   readonly columns: string;
+  /** The tables that inherit from this table, directly or indirectly. */
   readonly heirs: readonly TableName[];
   readonly settings: string;
 }
 
-/** Rejects if they cannot be read. */
+/**
+ * Reads the declared publications as they exist, and has PostgreSQL check their declared row filters. Rejects
+ * if the publications cannot be read.
+ */
 export async function readPublications(
   sql: postgres.Sql,
   declared: Declared,
@@ -78,7 +90,8 @@ export async function readPublications(
   const names = Object.keys(declared);
   const all = await readPresent(sql, names);
   const each: (readonly Present[] | null)[] = [];
-  // PostgreSQL writes a row filter only under a lock on its table. That holds up no other publication.
+  // PostgreSQL can print a row filter only under a lock on its table. If a table is locked, the publications
+  // are read one by one, so that the lock affects no other publication.
   for (const name of all === null ? names : []) each.push(await readPresent(sql, [name]));
   return {
     present: new Map((all ?? each.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [name, rest])),
@@ -89,7 +102,7 @@ export async function readPublications(
 
 type Present = ObservedPublication & { readonly name: string };
 
-/** Null: one of their tables is locked. */
+/** Reads the publications with these names. Returns null if one of their tables is locked. */
 async function readPresent(sql: postgres.Sql, names: readonly string[]): Promise<readonly Present[] | null> {
   try {
     const [row] = await sql.unsafe<{ publications: readonly Present[] | null }[]>(PUBLICATIONS_QUERY, [
@@ -131,11 +144,17 @@ async function judgeTables(
   return new Map(named.map(([name, tables]) => [name, tables.map(judged)]));
 }
 
-/** A quoted text, or `name.name.` */
+/**
+ * Matches a string literal, an identifier, or the first part of `name.name.`. For that last form it captures
+ * both names.
+ */
 const QUALIFIER =
   /'(?:[^']|'')*'|("(?:[^"]|"")+"|[\w$]+)\s*\.\s*(?=("(?:[^"]|"")+"|[\w$]+)\s*\.)|"(?:[^"]|"")+"|[\w$]+/g;
 
-/** `public.orders.total` becomes `orders.total`: the table of a trial is in another schema. */
+/**
+ * Removes the table's schema from a row filter, so that `public.orders.total` becomes `orders.total`. The
+ * filter is tested on a copy of the table in another schema.
+ */
 function withoutSchema(where: string, { schema, table }: TableName): string {
   const nameOf = (text = "") =>
     text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.toLowerCase();
@@ -144,7 +163,9 @@ function withoutSchema(where: string, { schema, table }: TableName): string {
   );
 }
 
-/** One statement each, for one transaction. */
+/**
+ * Renders one change of a publication. Each text is a single statement, and all must run in one transaction.
+ */
 export function publicationSql(statement: PublicationStatement): readonly string[] {
   const name = identifier(statement.publication);
   const drop = `DROP PUBLICATION ${name}`;
@@ -154,7 +175,8 @@ export function publicationSql(statement: PublicationStatement): readonly string
     const bare = dropped.tables.map((each) => ({ ...each, columns: null, where: null }));
     const alter = (verb: string, list: string) =>
       list === "" ? [] : [`ALTER PUBLICATION ${name} ${verb} ${list}`];
-    // In this order: whether a partitioned table may have columns or a filter depends on the options.
+    // The options are set between DROP and ADD, because they decide whether a partitioned table may have a
+    // column list or a row filter.
     return [
       ...alter("DROP", contentsSql({ ...dropped, tables: bare })),
       ...alter("SET", optionsSql(options)),

@@ -5,15 +5,21 @@ import type { SystemRow } from "../probe-row.ts";
 
 const DEADLINE_MS = 5_000;
 
-/** Hot standby feedback without a horizon: `h`, then zeros for the clock, `xmin`, `catalog_xmin` and their epochs. */
+/**
+ * A hot standby feedback message without an xmin horizon: the byte `h`, then zeros for the clock, `xmin`,
+ * `catalog_xmin` and their transaction ID epochs.
+ */
 const NO_HORIZON = Buffer.concat([Buffer.from("h"), Buffer.alloc(24)]);
 
 /**
- * Takes `xmin` and `catalog_xmin` from an inactive physical slot, as a standby does whose `hot_standby_feedback` is off. No position is
- * confirmed, so the slot keeps its WAL. SQL has no such function: a copy of a slot has its horizon, and a new slot begins too late.
- * Rejects with PostgreSQL's message, as for a slot that is in use.
+ * Clears `xmin` and `catalog_xmin` of an inactive physical slot, by sending the feedback of a standby whose
+ * `hot_standby_feedback` is off. No position is confirmed, so the slot still retains its WAL.
  *
- * @see https://www.postgresql.org/docs/current/protocol-replication.html#PROTOCOL-REPLICATION-HOT-STANDBY-FEEDBACK-MESSAGE
+ * SQL has no function for this. A copy of a slot inherits the xmin horizon, and a new slot would start at too
+ * late an LSN. Rejects with PostgreSQL's message, for example if the slot is in use.
+ *
+ * @see
+ * https://www.postgresql.org/docs/current/protocol-replication.html#PROTOCOL-REPLICATION-HOT-STANDBY-FEEDBACK-MESSAGE
  */
 export async function releaseHorizon(
   server: SuperuserServer,
@@ -24,7 +30,7 @@ export async function releaseHorizon(
   const release = async (): Promise<void> => {
     const [system] = await sql.unsafe<SystemRow[]>("IDENTIFY_SYSTEM");
     if (system === undefined) throw new Error("IDENTIFY_SYSTEM answers with no row");
-    // From the end on, so that PostgreSQL has next to no WAL to send.
+    // The stream starts at the end of the WAL, so that PostgreSQL has almost nothing to send.
     const stream = await sql.unsafe(`START_REPLICATION SLOT "${slot}" PHYSICAL ${system.xlogpos}`).writable();
     await finished(stream.end(NO_HORIZON).on("data", () => undefined));
   };

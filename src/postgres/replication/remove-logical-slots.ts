@@ -3,7 +3,11 @@ import { join } from "node:path";
 import { renameDurably } from "../../disk/durable-file.ts";
 import { slotsIn } from "../parameters/required-capacity.ts";
 
-/** Of a server that does not run, also the copies. As PostgreSQL does it: a start removes what an interruption leaves under `.tmp`. */
+/**
+ * Removes the logical slots of a stopped server, including synchronized copies. Each slot's directory is
+ * first renamed to `.tmp`, as PostgreSQL does it. If the removal is interrupted, the server's next start
+ * removes what remains under that name.
+ */
 export function removeLogicalSlots(dataDirectory: string): void {
   for (const { name } of slotsIn(dataDirectory).filter(({ isLogical }) => isLogical)) {
     const slot = join(dataDirectory, "pg_replslot", name);

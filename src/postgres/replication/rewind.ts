@@ -1,3 +1,4 @@
+/** Runs `pg_rewind`, and saves the diverged WAL that a rewind would discard. */
 import { closeSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { copyFile, readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -23,17 +24,24 @@ export interface RewindRun {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly source: ReplicationConnection;
-  /** The caller syncs the result, with `syncData`. `pg_rewind` can use `syncfs` only since PostgreSQL 17. */
+  /**
+   * True if the caller syncs the result with `syncData`, so that `pg_rewind` does not. `pg_rewind` can use
+   * `syncfs` only since PostgreSQL 17.
+   */
   readonly isSyncedLater: boolean;
   readonly program: JobProgram;
   readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
-  /** From now on the directory is being rewritten. It is called before the result, even if the program is killed. */
+  /**
+   * Called when `pg_rewind` starts to modify the data directory. The call comes before `runRewind` resolves,
+   * even if the program is killed.
+   */
   readonly onTouching: () => void;
 }
 
 /**
- * Makes a data directory that forked off a copy of `source` again, copying only what differs. PostgreSQL must be stopped;
- * one that crashed is recovered first by pg_rewind itself, which a `standby.signal` would prevent.
+ * Turns a data directory that has diverged from `source` into a copy of `source` again, copying only what
+ * differs. PostgreSQL must be stopped. If the server crashed, `pg_rewind` first runs crash recovery itself. A
+ * `standby.signal` would prevent that, so the signal files are removed.
  */
 export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, ProgramFailure>> {
   for (const file of ["standby.signal", "recovery.signal", "promote"]) {
@@ -51,7 +59,7 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
     ...run.program,
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
-      // `pg_rewind` prints this just before its "point of no return".
+      // `pg_rewind` prints "need to copy" just before its "point of no return".
       if (progress !== null || line.includes("need to copy")) run.onTouching();
       if (progress !== null) run.onProgress("copying", progress);
       else if (line.includes("reading source file list")) run.onProgress(AWAITS_FILE_LIST, null);
@@ -60,33 +68,39 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
   });
 }
 
-/** True if it may go better in another database of the source: it was not let into this one, or not at files there. */
+/**
+ * Checks whether a failed rewind may succeed in another database of the source. That is so if `pg_rewind`
+ * could not connect to this database, or could not read the source's files through it.
+ */
 export function mayGoElsewhere(stderr: string): boolean {
-  // A connection that comes free just then would lead to a database where files may not be read, and so to a clone.
+  // A lack of free connections is no reason to change the database. If a connection came free just then, the
+  // rewind would run in a database where it may not be allowed to read files, and that failure would lead to
+  // a clone.
   if (lacksConnection(stderr) || stderr.includes("servers diverged")) return false;
   return /could not fetch remote file|connection to server .*failed|could not translate host/s.test(stderr);
 }
 
+/** What `archiveFork` needs to save the WAL that a server wrote after it diverged at `forkLsn`. */
 export interface ForkArchive extends WalForm {
   readonly dataDirectory: string;
-  /** Holds one directory for each fork that was kept. */
+  /** The directory that has one subdirectory for each saved set of diverged WAL. */
   readonly forkedDirectory: string;
   readonly timeline: TimelineId;
   readonly forkLsn: Lsn;
-  /** How many forks are kept; the oldest go. */
+  /** How many sets of diverged WAL are retained. The oldest sets are removed. */
   readonly keep: number;
-  /** This one is not among them: only a person removes it. */
+  /** True if this set is exempt from the limit `keep`, so that only an operator removes it. */
   readonly isLasting: boolean;
 }
 
-/** An empty file in such a fork. */
+/** The name of the empty marker file in a set of diverged WAL that only an operator removes. */
 const LASTING = "lasting";
 
 /**
- * Copies the WAL that this server wrote after the fork aside, synced, before a rewind throws it away: commits that were
- * never acknowledged, but that somebody may want to look at.
+ * Copies the server's diverged WAL to a separate directory and syncs it, before a rewind discards it. That
+ * WAL holds commits that were never acknowledged, but that somebody may want to inspect.
  *
- * @returns the directory.
+ * @returns the directory with the copy.
  */
 export async function archiveFork(archive: ForkArchive): Promise<string> {
   const walDirectory = join(archive.dataDirectory, "pg_wal");
@@ -114,7 +128,11 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
   return target;
 }
 
-/** A server keeps up to `max_wal_size` of files ready for later WAL. The others are kept whole, as `pg_waldump` needs them. */
+/**
+ * Checks whether a segment file holds any WAL. A server has up to `max_wal_size` of files ready for later
+ * WAL, and those are not saved. The other files are saved in full, because `pg_waldump` needs complete
+ * segments.
+ */
 function isWritten(walDirectory: string, segment: WalSegment, form: WalForm): boolean {
   const file = openIfThere(join(walDirectory, segment.name));
   if (file === null) return false;
@@ -125,7 +143,11 @@ function isWritten(walDirectory: string, segment: WalSegment, form: WalForm): bo
   }
 }
 
-/** A source that is set back twice may be left at the same place twice. An attempt that is repeated has the same files. */
+/**
+ * Checks whether a directory holds a permanent set of diverged WAL that differs from these files. If the
+ * source is set back twice, a server may diverge from it twice at the same LSN, and the first set must not be
+ * overwritten. A repeated attempt to save the same set has identical files.
+ */
 async function isOtherLastingFork(
   fork: string,
   walDirectory: string,

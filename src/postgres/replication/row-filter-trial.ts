@@ -1,10 +1,12 @@
 /**
- * Asks PostgreSQL what it makes of a declared row filter, with the rights of a role that has none.
+ * Has PostgreSQL parse and normalize a declared row filter, as a role without any privileges.
  *
- * Parsing runs code: the literal in `'{1}'::d[]` is checked by the domain `d`. So the text is parsed only inside a SECURITY DEFINER
- * function of such a role, where PostgreSQL refuses `SET ROLE` and `SET SESSION AUTHORIZATION`. The role publishes an empty table with
- * the columns of the real one, and PostgreSQL refuses all that is not built in. Role and table are never committed, and the session
- * ends with the call: nothing that the code leaves behind meets a superuser's statement.
+ * Parsing can run code. For example, the literal in `'{1}'::d[]` is checked by the domain `d`. So the filter
+ * is parsed only inside a SECURITY DEFINER function of the unprivileged role, where PostgreSQL refuses `SET
+ * ROLE` and `SET SESSION AUTHORIZATION`. The role publishes an empty table with the columns of the real
+ * table, and PostgreSQL refuses everything in the filter that is not built in. The role and the table are
+ * never committed, and the session is closed after the call. So nothing that the code leaves behind can
+ * affect a superuser's statement.
  */
 import { randomBytes } from "node:crypto";
 import postgres from "postgres";
@@ -14,13 +16,13 @@ import { withinOr } from "../../base/within.ts";
 import type { RowFilter } from "../../cluster/replication/publications.ts";
 import { identifier, literal } from "../quote-sql.ts";
 
-/** All that the answer depends on. */
+/** A row filter to check, with everything that PostgreSQL's answer depends on. */
 export interface FilterQuestion {
-  /** Without its schema. A filter may name it. */
+  /** The table's name, without its schema. The filter may refer to the table by this name. */
   readonly table: string;
-  /** As in CREATE TABLE. */
+  /** The table's column definitions, as in `CREATE TABLE`. */
   readonly columns: string;
-  /** The settings by which PostgreSQL reads and writes literals. */
+  /** The values of the settings that affect how PostgreSQL parses and prints literals. */
   readonly settings: string;
   readonly where: string;
 }
@@ -29,45 +31,68 @@ type Verdict = Result<RowFilter, string>;
 
 interface Answer {
   readonly verdict: Verdict;
-  /** From then on PostgreSQL is asked again. */
+  /** The time at which the cached answer expires, and PostgreSQL is asked again. */
   readonly untilMs: number;
 }
 
-/** Answers the questions of one look at a database, in their order. Rejects if a connection was lost. */
+/**
+ * Checks all row filters of one reading of a database, and returns the verdicts in the same order. Rejects if
+ * a connection was lost.
+ */
 export type JudgeFilters = (questions: readonly FilterQuestion[]) => Promise<readonly Verdict[]>;
 
-/** For each session that has a filter written: with fewer digits, PostgreSQL rounds numbers. */
+/**
+ * Must run in each session in which PostgreSQL prints a row filter. With a lower `extra_float_digits`,
+ * PostgreSQL rounds the filter's numbers.
+ */
 export const EXACT_NUMBERS = "SET extra_float_digits = 1";
 
-/** Of a row of `pg_publication_rel`: the columns that its filter reads, or null. From the stored tree, which needs no lock on the table. */
+/**
+ * An SQL expression for the columns that the filter of a `pg_publication_rel` row reads, or null if the row
+ * has no filter. The columns come from the stored expression tree, which needs no lock on the table.
+ */
 export const FILTERED_COLUMNS = `CASE WHEN prqual IS NOT NULL THEN (
   SELECT coalesce(json_agg(attname), '[]') FROM pg_attribute WHERE attrelid = prrelid
     AND attnum IN (SELECT hit[1]::int FROM regexp_matches(prqual::text, ':varattno ([0-9]+)', 'g') AS hit)) END`;
 
-/** A domain's check can run for ever, and catch the error of `statement_timeout`. */
+/**
+ * The time after which the session that parses a filter is terminated. `statement_timeout` is not enough,
+ * because a domain's check can run forever and catch the timeout's error.
+ */
 const TRIAL_MS = 5_000;
-/** Each look would wait for such a filter. It is not given up, since the host may have been busy. */
+/**
+ * The wait before a filter that timed out is checked again. Without the wait, each reading of the database
+ * would be delayed by that filter. The timeout is not final, because the host may have been busy.
+ */
 const SLOW_AGAIN_MS = 300_000;
-/** Classes of SQLSTATE that come again for the same question: not supported, bad data, a failed check, bad syntax, raised. */
+/**
+ * The SQLSTATE classes of errors that would recur for the same filter: feature not supported, invalid data,
+ * failed constraint, syntax error, and errors raised by PL/pgSQL.
+ */
 const LASTING = /^(?:0A|22|23|42|P0)/;
 const MESSAGE_MAX = 1_000;
 
-/** Remembers the answers: a trial writes WAL, and a look that finds nothing changed shall write none. */
+/**
+ * Checks row filters, and caches the answers. A check writes WAL, and a reading of a database in which
+ * nothing has changed must write none.
+ */
 export class RowFilterTrials {
   readonly #connect: (database: string) => postgres.Sql;
   readonly #clock: Clock;
-  /** By database, for the questions of its last look. */
+  /** For each database, the answers for the filters of its last reading, by the question as JSON. */
   readonly #known = new Map<string, Map<string, Answer>>();
 
-  /** @param connect opens a new session of the superuser. */
+  /** @param connect opens a new superuser session in a database. */
   constructor(connect: (database: string) => postgres.Sql, clock: Clock) {
     this.#connect = connect;
     this.#clock = clock;
   }
 
   /**
-   * @param sql a session of the superuser, which ends trials that take too long.
-   * @param isLook false: the filters are not declared yet, so their answers do not replace those of the last look.
+   * Returns a function that checks row filters in this database.
+   * @param sql a superuser session, which terminates checks that take too long.
+   * @param isLook false for filters that are not declared yet. Their answers must not replace the cached
+   * answers for the declared filters.
    */
   judgeIn(database: string, sql: postgres.Sql, isLook = true): JudgeFilters {
     return async (questions) => {
@@ -88,7 +113,7 @@ export class RowFilterTrials {
   }
 
   async #try(database: string, sql: postgres.Sql, question: FilterQuestion): Promise<Answer> {
-    // Nobody can take a name beforehand that is not known.
+    // The name is random, so that nobody can create an object of that name beforehand.
     const name = `guacamole_trial_${randomBytes(8).toString("hex")}`;
     const session = this.#connect(database);
     try {
@@ -123,11 +148,13 @@ export class RowFilterTrials {
 }
 
 /**
- * Begins a transaction, with a role, a schema and a publication of this name.
+ * Returns the SQL that opens a transaction, and creates a role, a schema and a publication of this name, a
+ * copy of the table, and the function `judge`.
  *
- * The function reads the text between brackets, as one statement that is never run, and then between parentheses: only an expression
- * is right in both places. The line breaks end a comment. Each block ends with an error of its own, which takes back what was done in
- * it, settings too.
+ * The function parses the filter twice: between square brackets in a single statement that is never executed,
+ * and then between parentheses. Only an expression is valid in both positions. The line break after the
+ * filter ends any SQL comment in it. Each block ends by raising an error, which rolls back everything that
+ * was done in the block, including changes of settings.
  */
 function stageSql(name: string, { table, columns }: FilterQuestion): string {
   const copy = `${name}.${identifier(table)}`;

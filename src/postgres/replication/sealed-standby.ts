@@ -1,6 +1,7 @@
 /**
- * A server that replays WAL on the copy of a backup, and is never promoted. It is sealed off as that of a restore, and does not read the
- * archive: it takes the files that are put into its inbox, or streams from the primary under a name that acknowledges nothing.
+ * A temporary standby that replays WAL on the copy of a backup, and is never promoted. It is isolated like
+ * the server of a restore, and does not read the archive itself. It takes the WAL files that are put into its
+ * *inbox* directory, or streams from the primary under a name that is never a synchronous standby's.
  */
 
 import { rmSync } from "node:fs";
@@ -16,19 +17,25 @@ import { ScratchServer, type ScratchSettings } from "../scratch-server.ts";
 
 export interface SealedStandbyOptions {
   readonly binDirectory: string;
-  /** A copy: it is changed. */
+  /** The data directory. It must be a copy, because replay modifies it. */
   readonly dataDirectory: string;
-  /** For its configuration and its socket. */
+  /** The directory for the server's configuration and socket. */
   readonly workDirectory: string;
   readonly parameters: Parameters;
-  /** The primary's. Its history file is in `pg_wal`. */
+  /** The primary's timeline. Its history file must be in `pg_wal`. */
   readonly timeline: TimelineId;
-  /** It streams from there, and ends by itself when it has replayed all before this position. Null: it has only its inbox. */
+  /**
+   * The primary from which the server streams, and the LSN at which replay stops. The server shuts down by
+   * itself when it has replayed all WAL before that LSN. If null, the server gets WAL only from its inbox.
+   */
   readonly goal: { readonly primary: ReplicationConnection; readonly lsn: Lsn } | null;
   readonly signal: AbortSignal;
 }
 
-/** In the data directory. PostgreSQL leaves directories in `pg_wal` alone. */
+/**
+ * The directory from which `restore_command` takes WAL files, relative to the data directory. PostgreSQL
+ * ignores unknown directories in `pg_wal`.
+ */
 export const INBOX = "pg_wal/guacamole-inbox";
 
 const MISSED = "not in the inbox:";
@@ -64,33 +71,39 @@ export class SealedStandby extends ScratchServer {
     return this.#hasReachedGoal;
   }
 
-  /** The furthest WAL file that it has not found in its inbox. Null: none. */
+  /**
+   * The furthest WAL segment that the server has requested and not found in its inbox. Null if there is none.
+   */
   get wantedWal(): string | null {
     return this.#wantedWal;
   }
 
   /**
-   * How often it has looked for WAL since it got further, or since `expectProgress`. A standby never gives up: at WAL that it cannot get
-   * or use it looks again and again.
+   * How often the server has requested the same missing segment since it last made progress, or since
+   * `expectProgress`. A standby never gives up, but keeps requesting WAL that it cannot get or use.
    */
   get misses(): number {
     return this.#misses;
   }
 
-  /** Why it has ended or is stuck, in its own words. */
+  /** Why the server has exited or is stuck, according to its log. */
   get problem(): string {
     if (this.#fatal?.includes('"pg_tblspc/') === true) return "a tablespace was created after the backup";
     return this.#fatal ?? this.#lastWords;
   }
 
-  /** Until now it may have waited for its inbox. */
+  /**
+   * Resets `misses`, because until this call the server may only have been waiting for its inbox to be
+   * filled.
+   */
   expectProgress(): void {
     this.#misses = 0;
   }
 
   #read(line: string): void {
     const missed = line.startsWith(MISSED) ? /[0-9A-F]{24}$/.exec(line)?.[0] : undefined;
-    // It looks into its inbox first, also for the files that it has.
+    // The server tries its inbox first, even for files that are already in `pg_wal`. So only the furthest
+    // missing segment is tracked.
     if (
       missed !== undefined &&
       missed.slice(TIMELINE_DIGITS) > (this.#wantedWal ?? "").slice(TIMELINE_DIGITS)
@@ -120,10 +133,10 @@ function settingsOf({ timeline, goal }: SealedStandbyOptions): ScratchSettings {
     recovery_target_action: "shutdown",
     recovery_target_inclusive: "off",
     wal_retrieve_retry_interval: goal === null ? "100ms" : "300ms",
-    // Replayed WAL is removed soon.
+    // These two settings make the server remove replayed WAL soon.
     checkpoint_completion_target: "0",
     wal_keep_size: "0",
-    // It only names the socket, whose path must be short.
+    // The port only appears in the name of the Unix socket, whose path must be short.
     port: "1",
   };
 }

@@ -1,7 +1,8 @@
 import type { SlotStep } from "../../cluster/replication/replication-slots.ts";
 
 /**
- * Replication slots by their names (`$1`, as a JSON list), or by a prefix (`$2`).
+ * Selects the replication slots whose names are in the JSON list `$1` or start with the prefix `$2`, and the
+ * redo LSN of the last checkpoint.
  *
  * @see https://www.postgresql.org/docs/current/view-pg-replication-slots.html
  */
@@ -16,7 +17,7 @@ export const SLOTS_QUERY = `
       WHERE slot_name IN (SELECT json_array_elements_text($1::text::json)) OR starts_with(slot_name::text, $2)) AS slots,
     (SELECT pg_wal_lsn_diff(redo_lsn, '0/0') FROM pg_control_checkpoint())::float8 AS "redoLsn"`;
 
-/** A step as a statement with its parameters. */
+/** Returns the SQL statement that creates, drops or advances a slot, followed by its parameters. */
 export function slotStatement(step: SlotStep): readonly [text: string, ...parameters: string[]] {
   switch (step.kind) {
     case "create":

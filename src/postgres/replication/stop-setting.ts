@@ -1,4 +1,7 @@
-/** A delayed standby that stops by a position has the reason in a setting of its own, so the server says it to whoever asks later. */
+/**
+ * When a delayed standby stops replay at an LSN instead of at its target time, the reason is stored in a
+ * custom setting of the server. So any later session can read from the server why it stopped there.
+ */
 
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { LateStatus } from "../../cluster/replication/late-status.ts";
@@ -6,15 +9,24 @@ import type { LateStatus } from "../../cluster/replication/late-status.ts";
 export const STOP_SETTING = "guacamole.replay_stop";
 
 export interface ReplayStop {
-  /** `at`: it has every commit of the moment. `short`: it lacks some, which follow an effect of `xid`. `waits`: the archive ends before the moment. */
+  /**
+   * How the stop relates to the target time `untilMs`:
+   * - `at`: the standby has every commit up to the target time.
+   * - `short`: the standby lacks some of those commits, because they follow a lock or a removal by the open
+   *   transaction `xid`.
+   * - `waits`: the archive ends before the target time.
+   */
   readonly kind: "at" | "short" | "waits";
   readonly untilMs: number;
   readonly xid: number;
-  /** The first record that is not replayed. */
+  /** The LSN of the first record that is not replayed. */
   readonly lsn: Lsn;
 }
 
-/** They take the place of the time, which stands earlier on the command line. */
+/**
+ * Returns the server's arguments for stopping at an LSN. They override `recovery_target_time`, which comes
+ * earlier on the command line.
+ */
 export function stopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly string[] {
   return [
     "recovery_target_time=",
@@ -25,7 +37,7 @@ export function stopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly
   ].flatMap((setting) => ["-c", setting]);
 }
 
-/** @param setting its value. */
+/** Parses the reason for a stop. @param setting the value of `STOP_SETTING`. */
 export function stopIn(setting: string): Pick<LateStatus, "untilMs" | "shortOfXid" | "lacksWal"> {
   const [kind, untilMs, xid] = setting.split(",");
   return {

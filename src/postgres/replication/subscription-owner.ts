@@ -1,15 +1,21 @@
-/** The role without powers that owns a declared subscription, from PostgreSQL 16 on (`roadmap/0019-logical-replication.md`). */
+/**
+ * The SQL for the unprivileged role that owns a declared subscription, from PostgreSQL 16 on
+ * (`roadmap/0019-logical-replication.md`).
+ */
 import type { SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
 import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { identifier, literal } from "../quote-sql.ts";
 
-/** By names, since `pg_upgrade` gives a subscription another OID. */
+/**
+ * Returns an SQL expression for the name of a subscription's role. The name is derived from the names of the
+ * database and the subscription, because `pg_upgrade` gives a subscription another OID.
+ */
 const roleOf = (subscription: string) =>
   `('guacamole_subscription_' || left(encode(sha256(convert_to(
     json_build_array(current_database(), ${subscription})::text, getdatabaseencoding())), 'hex'), 24))`;
 
-/** The OIDs of the tables that this query selects, and of their partitions. */
+/** Returns a subquery for the OIDs of the tables that the query `tables` selects, and of their partitions. */
 export const withPartitions = (tables: string) => `(
   WITH RECURSIVE parts (id) AS (${tables}
     UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id JOIN pg_class AS part ON part.oid = inhrelid AND part.relispartition)
@@ -17,12 +23,15 @@ export const withPartitions = (tables: string) => `(
 
 const SUBSCRIBED = withPartitions("SELECT srrelid FROM pg_subscription_rel WHERE srsubid = own.oid");
 
-/** `pg_database_owner` takes no members, and its one member stands for it. */
+/**
+ * The owners of the subscribed tables. `pg_database_owner` cannot be granted to a role, so the database's
+ * owner, who is its only member, is selected instead.
+ */
 const TABLE_OWNERS = `(
   SELECT CASE WHEN relowner = 'pg_database_owner'::regrole THEN datdba ELSE relowner END AS id
   FROM pg_class, pg_database WHERE pg_class.oid IN ${SUBSCRIBED} AND pg_database.oid = own.subdbid)`;
 
-/** `SubscriptionOwnership` of the row `own` of `pg_subscription`. */
+/** An SQL expression for the `SubscriptionOwnership` of the `pg_subscription` row with the alias `own`. */
 export const OWNERSHIP = `(
   SELECT json_build_object(
     'role', wanted.name,
@@ -42,7 +51,10 @@ export const OWNERSHIP = `(
       AND to_jsonb(own) @> '{"subpasswordrequired": false}', false))
   FROM (SELECT ${roleOf("own.subname")} AS name) AS wanted LEFT JOIN pg_roles AS role ON role.rolname = wanted.name)`;
 
-/** For one transaction. The worker starts anew under its owner, and goes on at its replication origin. */
+/**
+ * Returns the statements that give a subscription to its dedicated role, or back to the superuser. They must
+ * run in one transaction. The worker restarts under the new owner, and continues at its replication origin.
+ */
 export function ownerChange({
   inside,
   subscription,
@@ -53,19 +65,24 @@ export function ownerChange({
   const role = identifier(to.role);
   return [
     `DO ${literal(`BEGIN CREATE ROLE ${role}; EXCEPTION WHEN duplicate_object THEN NULL; END`)}`,
-    // A worker needs LOGIN. A role may give itself a password, but cannot make it valid.
+    // A worker needs `LOGIN`. The role may set a password for itself, but cannot lift `VALID UNTIL`, so no
+    // such password is valid.
     `ALTER ROLE ${role} LOGIN VALID UNTIL '1970-01-01 00:00:00+00'`,
     `GRANT CONNECT ON DATABASE ${identifier(inside)} TO ${role}`,
     ...to.schemas.map((schema) => `GRANT USAGE ON SCHEMA ${identifier(schema)} TO ${role}`),
     ...to.leaves.map((other) => `REVOKE ${identifier(other)} FROM ${role}`),
     ...to.joins.map((other) => `GRANT ${identifier(other)} TO ${role}`),
-    // With this only a superuser alters the subscription. Its owner could otherwise lead it to this server's socket.
+    // With this option, only a superuser can alter the subscription. Otherwise its owner could point it at
+    // this server's Unix socket.
     `${alter} SET (password_required = false)`,
     `${alter} OWNER TO ${role}`,
   ];
 }
 
-/** Once it owns the subscription no more. If it owns anything else, or has rights in another database, it stays without a login. */
+/**
+ * Returns the statement that drops a subscription's role, once the role does not own the subscription. If the
+ * role owns anything else, or has privileges in another database, it remains, with `NOLOGIN`.
+ */
 export function roleRemoval(subscription: string): string {
   return `DO ${literal(`
     DECLARE name text := ${roleOf(`${literal(subscription)}::text`)};

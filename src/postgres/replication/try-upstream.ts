@@ -1,14 +1,17 @@
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 
-/** libpq's own limit does not cover the time that it takes to resolve a name. */
+/**
+ * The timeout of a probe. libpq's `connect_timeout` is not enough, because it does not cover the time that it
+ * takes to resolve a host name.
+ */
 export const TRY_UPSTREAM_MS_MAX = 5_000;
 
 /**
- * Connects as a WAL receiver does, and asks for no WAL. The receiver itself tells its errors only to PostgreSQL's log, whose place, form and
- * language are the operator's.
+ * Connects to an upstream as a WAL receiver does, but requests no WAL. The real WAL receiver reports its
+ * errors only in PostgreSQL's log, whose location, format and language the operator chooses.
  *
- * @returns why it fails. Null: it works, or this installation has no `psql` to try it with.
+ * @returns why the connection fails. Null if it works, or if this installation has no `psql` for the probe.
  */
 export async function tryUpstream(
   binDirectory: string,

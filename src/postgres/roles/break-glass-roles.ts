@@ -7,10 +7,14 @@ import { identifier } from "../quote-sql.ts";
 export interface BreakGlassRolesOptions {
   readonly socketDirectory: string;
   readonly port: number;
+  /** Returns the database that the superuser connects to, and what is known about the server. */
   readonly home: () => SuperuserHome;
 }
 
-/** What is changed here must not wait for standbys of which too few may be left. */
+/**
+ * The settings for a session that changes a role. Its commits must not wait for synchronous standbys, because
+ * too few of them may remain.
+ */
 const LOCAL: readonly string[] = [
   "SET synchronous_commit = local",
   "SET lock_timeout = '5s'",
@@ -22,8 +26,9 @@ const LOOK = `SELECT rolname AS name, rolcanlogin AND rolsuper AS "isOpen",
   FROM pg_roles WHERE starts_with(rolname, $1) ORDER BY rolname`;
 
 /**
- * The roles of break-glass access on the local primary, over the Unix socket. A connection for each piece of work: it is
- * seldom. Roles and verifiers are ours, made of letters that need no quoting; what could be anything is quoted.
+ * Manages the roles of break-glass access on the local primary, over the Unix socket. Each call opens a new
+ * connection, because calls are rare. guacamole generates the role names and verifiers from characters that
+ * need no quoting. Any text that could be arbitrary is quoted.
  */
 export class BreakGlassRoles {
   readonly #options: BreakGlassRolesOptions;
@@ -32,7 +37,7 @@ export class BreakGlassRoles {
     this.#options = options;
   }
 
-  /** Every role of our prefix. Rejects where PostgreSQL does not answer. */
+  /** Returns every role whose name has the break-glass prefix. Rejects if PostgreSQL does not answer. */
   look(): Promise<readonly BreakGlassRole[]> {
     return this.#with(this.#options.home().database, async (sql) => {
       await sql.unsafe("SET statement_timeout = '5s'");
@@ -40,7 +45,7 @@ export class BreakGlassRoles {
     });
   }
 
-  /** Makes the role, or makes it what it is to be. */
+  /** Creates the role if it is missing, and makes it a superuser that can log in until `validUntilMs`. */
   open(role: string, verifier: string, validUntilMs: number): Promise<void> {
     return this.#with(this.#options.home().database, async (sql) => {
       for (const statement of LOCAL) await sql.unsafe(statement);
@@ -57,17 +62,25 @@ export class BreakGlassRoles {
           `ALTER ROLE ${name} LOGIN SUPERUSER PASSWORD ${literal(verifier)} VALID UNTIL ${until}`,
         );
         await transaction.unsafe(`ALTER ROLE ${name} SET log_statement = 'all'`);
-        // Also on a primary that is cut off, where sessions are read-only.
+        // The role must be able to write even on an isolated primary, where sessions are read-only by
+        // default.
         await transaction.unsafe(`ALTER ROLE ${name} SET default_transaction_read_only = off`);
       });
     });
   }
 
   /**
-   * First it is nobody who could log in or do anything; then its sessions end, what it owns goes to the superuser, what it was
-   * granted is taken back, in each database, and it is dropped. Rejects with what stands in the way of the last.
+   * Removes the role:
+   * 1. The role loses its login, its password and its privileged attributes.
+   * 2. Its sessions are terminated.
+   * 3. If objects depend on the role, in each database the superuser gets what the role owns, and the role's
+   *    privileges are revoked.
+   * 4. The role is dropped.
    *
-   * @param onLeftBehind told of the roles that have become as powerful as a superuser since it was made, if there are any.
+   * Rejects with the error that prevents the drop.
+   *
+   * @param onLeftBehind is called with the roles that have gained the rights of a superuser since this role
+   * was created, if there are any.
    */
   async close(role: string, onLeftBehind: (names: readonly string[]) => void): Promise<void> {
     const name = identifier(role);
@@ -109,7 +122,10 @@ export class BreakGlassRoles {
   }
 }
 
-/** Begins the comment of a role of ours: what follows goes with the role to whichever server is to remove it. */
+/**
+ * The start of a break-glass role's SQL comment. The list of the roles that were privileged at its creation
+ * follows. The comment is replicated with the role, so it reaches whichever server has to remove the role.
+ */
 const POWERFUL_BEFORE = "break-glass access; as powerful as a superuser before it: ";
 
 async function powerfulRoles(sql: Pick<postgres.Sql, "unsafe">): Promise<readonly string[]> {
@@ -121,7 +137,11 @@ async function powerfulRoles(sql: Pick<postgres.Sql, "unsafe">): Promise<readonl
   return rows.map(({ name }) => name);
 }
 
-/** None where its comment does not say what was there before: it was made or commented by hand. */
+/**
+ * Returns the roles that have become privileged since the break-glass role was created. Returns none if the
+ * role's SQL comment lacks guacamole's prefix, because somebody created the role or changed the comment by
+ * hand.
+ */
 async function leftBehind(sql: postgres.Sql, role: string): Promise<readonly string[]> {
   const [found] = await sql.unsafe<{ comment: string | null }[]>(
     "SELECT shobj_description(oid, 'pg_authid') AS comment FROM pg_roles WHERE rolname = $1",
@@ -142,7 +162,7 @@ function parseNames(text: string): readonly unknown[] {
   }
 }
 
-/** False: something depends on it. */
+/** Drops the role. @returns false if an object depends on the role. */
 async function dropped(sql: postgres.Sql, name: string): Promise<boolean> {
   try {
     await sql.unsafe(`DROP ROLE IF EXISTS ${name}`);

@@ -1,3 +1,7 @@
+/**
+ * The queries that read roles, databases and the contents of a database from PostgreSQL's catalogs, and the
+ * parsers of their rows.
+ */
 import type {
   ObservedCatalog,
   ObservedDatabase,
@@ -13,8 +17,9 @@ const INSTANT = `'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'`;
 const NOW = `to_char(clock_timestamp() AT TIME ZONE 'UTC', ${INSTANT}) AS now`;
 
 /**
- * A fingerprint that changes with every added, changed or removed row in the catalogs of roles and databases. It takes milliseconds for
- * ten thousand rows, which it identifies by their position and transaction.
+ * Returns a fingerprint that changes with every added, changed or removed row in the catalogs of roles and
+ * databases. The query identifies a row by its OID or `ctid`, and by its `xmin`. It takes milliseconds for
+ * ten thousand rows.
  */
 export const GLANCE_QUERY = `
   SELECT ${NOW}, concat_ws(' ',
@@ -24,7 +29,10 @@ export const GLANCE_QUERY = `
     (SELECT count(*) || ':' || coalesce(sum(hashint8((oid::bigint << 32) # xmin::text::bigint)), 0) FROM pg_database)
   ) AS fingerprint`;
 
-/** Everything that declarations of roles are compared with, in one row. */
+/**
+ * Returns, in one row, everything in the shared catalogs that the declared roles and databases are compared
+ * with.
+ */
 export const CATALOG_QUERY = `
   SELECT ${NOW},
     current_setting('server_version_num')::int / 10000 AS major,
@@ -48,7 +56,7 @@ export const CATALOG_QUERY = `
         LEFT JOIN pg_authid ON pg_authid.oid = setrole
         LEFT JOIN pg_database ON pg_database.oid = setdatabase) AS settings`;
 
-/** One row of `ObjectNames`. */
+/** Returns the names of roles, databases, schemas and extensions, as one row of type `ObjectNames`. */
 export const NAMES_QUERY = `
   SELECT to_json(array(SELECT rolname FROM pg_roles)) AS role,
     to_json(array(SELECT datname FROM pg_database)) AS database,
@@ -83,7 +91,7 @@ type DatabaseRow = readonly [
   privileges: PrivilegeRows,
 ];
 
-/** Roles with their privileges, as rows. */
+/** Returns a subquery that turns an ACL into a JSON list of pairs of role and privilege. */
 const privilegesIn = (acl: string) => `
   (SELECT json_agg(json_build_array(
       CASE WHEN grantee = 0 THEN 'public' ELSE pg_get_userbyid(grantee) END, lower(privilege_type)))
@@ -91,7 +99,10 @@ const privilegesIn = (acl: string) => `
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
-/** The contents of the connected database, in one row, as far as the four parts of an `InsideQuestion` ask for them. */
+/**
+ * Returns the contents of the connected database in one row. The parameters are four JSON lists from an
+ * `InsideQuestion`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
+ */
 export const INSIDE_QUERY = `
   SELECT
     (SELECT json_agg(json_build_array(extname, pg_extension.oid::bigint, extversion, nspname))
@@ -187,7 +198,7 @@ export interface InsideRow {
     | null;
 }
 
-/** The contents of a database, from that row. */
+/** Converts the row of `INSIDE_QUERY` to the contents of a database. */
 export function parseInsideRow({ extensions, available, schemas, ...rest }: InsideRow): ObservedInside {
   return {
     extensions: new Map(
@@ -257,7 +268,7 @@ export interface CatalogRow {
     | null;
 }
 
-/** The catalogs, from that row. */
+/** Converts the row of `CATALOG_QUERY` to the observed roles and databases. */
 export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
   const memberOf = new Map<string, ObservedMembership[]>();
   for (const [member, role, isAdmin, grantor] of row.members ?? []) {
@@ -326,7 +337,10 @@ function inDatabases(
   );
 }
 
-/** Reads `name=value` lines. Names are as the server has them (`DateStyle`). */
+/**
+ * Parses the `name=value` entries of `setconfig`. The names are converted to lower case, because the server
+ * stores its own spelling (`DateStyle`).
+ */
 function parseSettings(lines: readonly string[]): ReadonlyMap<string, string> {
   return new Map(
     lines.map((line) => {

@@ -1,4 +1,4 @@
-/** Writes changes of catalogs as SQL. */
+/** Renders the planned changes of roles, databases and their contents as SQL. */
 import { unreachable } from "../../base/assert.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import type {
@@ -22,7 +22,7 @@ const WORDS: Readonly<Record<RoleFlag, string>> = {
   inherit: "INHERIT",
 };
 
-/** One statement, without a semicolon. */
+/** Returns the SQL of one statement, without a semicolon. */
 export function renderCatalogStatement(statement: Exclude<CatalogStatement, LogicalStatement>): string {
   switch (statement.kind) {
     case "create-role":
@@ -130,7 +130,10 @@ const OBJECT_WORDS: Readonly<Record<ObjectKind, string>> = {
 
 type OfObjects = Extract<InsideStatement, { readonly names: unknown }>;
 
-/** The privileges and their objects. PostgreSQL has written the types of arguments, with quotes if they need some. */
+/**
+ * Renders the `privileges ON objects` part of `GRANT` and `REVOKE`. The argument types of a function are
+ * inserted unchanged, because they come from PostgreSQL, which has quoted them where necessary.
+ */
 function onObjects({ objects, schema, names, privileges }: OfObjects): string {
   const place = (name: string) => `${identifier(schema)}.${identifier(name)}`;
   if (objects === "columns") {
@@ -150,7 +153,7 @@ function defaultsOf({ creator, schema }: OfDefaults): string {
   return `ALTER DEFAULT PRIVILEGES FOR ROLE ${identifier(creator)}${where}`;
 }
 
-/** Privileges come from fixed lists. The server refuses any other word. */
+/** Renders privileges as keywords. They come from fixed lists, and the server refuses any other word. */
 function words(privileges: readonly string[]): string {
   return privileges.map((each) => each.toUpperCase().replace(/[^A-Z]/g, "")).join(", ");
 }
@@ -175,7 +178,7 @@ function setting(name: string, value: string | null): string {
   const parameter = name.split(".").map(identifier).join(".");
   if (value === null) return `RESET ${parameter}`;
   const names = namesInSetting(name, value);
-  // The grammar has no empty list, so it is written as one empty name.
+  // The grammar of `SET` has no empty list, so an empty list is written as one empty name.
   const words = names === null || names.length === 0 ? [value] : names;
   return `SET ${parameter} TO ${words.map(literal).join(", ")}`;
 }

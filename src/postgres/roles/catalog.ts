@@ -55,11 +55,13 @@ import { changeExtension } from "./change-extension.ts";
 import { SlowStatements } from "./slow-statements.ts";
 
 /**
- * Beyond what each session of ours has: commits wait for no standby. While one that must acknowledge is missing they would wait for
- * ever. What a failover loses of them the next primary's member finds missing, and does again.
+ * The settings of the sessions in this file, in addition to those of every guacamole session. Commits wait
+ * for no standby, because they would wait for ever while a synchronous standby is missing. If a failover
+ * loses such a commit, the new primary's member finds the change missing and repeats it.
  *
- * Only the wait for a lock has a limit. The work grows with the tables, or with a template's bytes, and a statement that is given up begins
- * again from nothing. It goes on beside other declarations (`slow-statements.ts`).
+ * A statement may wait only briefly for a lock, but has no other time limit. Its work grows with the tables
+ * or with the size of a template, and a cancelled statement would start again from nothing. A slow statement
+ * continues in the background while other declarations are applied (`slow-statements.ts`).
  */
 const SESSION: Readonly<Record<string, string>> = {
   synchronous_commit: "local",
@@ -67,33 +69,39 @@ const SESSION: Readonly<Record<string, string>> = {
   idle_in_transaction_session_timeout: "60s",
 };
 
-/** A verifier never leaves in what we say of an error, wherever the server put it. */
+/** Matches a SCRAM verifier, so that it can be masked wherever the server has put it in an error. */
 const VERIFIER = /SCRAM-SHA-256\$[^\s'"]*/g;
 
-/** Those of extensions in a database. PostgreSQL's refusal counts them as sessions, which people then look for in vain. */
+/**
+ * Finds the background workers of extensions that are connected to a database. PostgreSQL's error counts them
+ * as sessions, which people then search for in vain.
+ */
 const WORKERS_QUERY = `SELECT backend_type AS name FROM pg_stat_activity WHERE datname = $1
   AND backend_type !~ '^(client backend|autovacuum worker|parallel worker|walsender|logical replication .*)$'`;
 
-/** Classes and codes of SQLSTATE that say nothing of the statement itself. */
+/**
+ * The SQLSTATE classes and codes of transient errors, which do not mean that the statement itself is wrong.
+ */
 const PASSING = /^(?:08|53|57|40|58)|^25006$|^55P03$|^55006$|^XX000$/;
 
-/** So many statements share a commit. */
+/** The maximum number of statements in one transaction. */
 const BATCH = 200;
 
 /**
- * So many batches of single roles are under way at a time. PostgreSQL derives a key for each verifier that it is given, to see
- * that it is not that of an empty password: that takes milliseconds, and is nearly all that a role costs.
+ * How many batches of `CREATE ROLE` and `ALTER ROLE` run at the same time. PostgreSQL derives a key for each
+ * verifier that it gets, to check that the password is not empty. That takes milliseconds, and is nearly the
+ * whole cost of a role.
  */
 const LANES = 4;
-/** So many databases ask their publishers at a time. */
+/** How many databases query the publishers of their subscriptions at the same time. */
 const PUBLISHER_LANES = 8;
 
-/** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
+/** Reads and changes the catalogs of roles and databases, as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: SuperuserAccess;
   readonly #filters: RowFilterTrials;
   readonly #slow: SlowStatements;
-  /** The sessions of `#in`. */
+  /** The short-lived sessions that `#in` has open now. */
   readonly #inside = new Set<postgres.Sql>();
   #sql: postgres.Sql | null = null;
   #closes = 0;
@@ -104,7 +112,10 @@ export class Catalog {
     this.#slow = new SlowStatements(options.clock);
   }
 
-  /** Whether any role, membership, setting or database was added, changed or taken out. Rejects if it cannot be asked. */
+  /**
+   * Returns a fingerprint that changes when any role, membership, setting or database is added, changed or
+   * removed. Rejects if PostgreSQL does not answer.
+   */
   async glance(): Promise<CatalogGlance> {
     const [row] = await this.#within((sql) =>
       sql.unsafe<CatalogGlance[]>(GLANCE_QUERY, [], { prepare: true }),
@@ -114,9 +125,10 @@ export class Catalog {
   }
 
   /**
-   * All of it, and what is in the databases that are named. Rejects if it cannot be read.
+   * Reads all roles and databases, and the contents of the requested databases. Rejects if the catalogs
+   * cannot be read.
    *
-   * @param inside by database, what has to be known of what is in it.
+   * @param inside for each database, the parts of its contents to read.
    */
   async read(inside: ReadonlyMap<string, InsideQuestion> = new Map()): Promise<ObservedCatalog> {
     const [row] = await this.#within((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
@@ -128,7 +140,8 @@ export class Catalog {
       if (database !== undefined)
         databases.set(name, { ...database, inside: await this.#look(name, question) });
     };
-    // A publisher may not answer: then all that ask one wait together.
+    // A publisher may not answer. So the databases with subscriptions are read concurrently, and their
+    // timeouts overlap.
     const { subscribing = [], others = [] } = Object.groupBy(inside, ([, { logical }]) =>
       logical?.subscriptions === undefined ? "others" : "subscribing",
     );
@@ -137,7 +150,10 @@ export class Catalog {
     return { ...catalog, databases };
   }
 
-  /** Leaves no session open. Rejects if they cannot be read. */
+  /**
+   * Returns the names of roles, databases and available extensions, and the schemas and extensions of
+   * `database` if it exists. Leaves no session open. Rejects if the names cannot be read.
+   */
   async names(database: string | null): Promise<ObjectNames> {
     const read = async (sql: postgres.Sql) => (await sql.unsafe<ObjectNames[]>(NAMES_QUERY))[0] ?? {};
     const { schema, extension, ...shared } = await this.#in(this.#options.home().database, SESSION, read);
@@ -146,7 +162,10 @@ export class Catalog {
       : shared;
   }
 
-  /** What logical replication does now; subscriptions only of databases that declare some. Rejects if it cannot be read. */
+  /**
+   * Returns the present state of logical replication. Subscriptions are read only in databases that declare
+   * some. Rejects if the state cannot be read.
+   */
   async replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport> {
     const [row] = await this.#within((sql) =>
       sql.unsafe<Pick<ReplicationReport, "databases">[]>(DATABASES_QUERY),
@@ -163,7 +182,10 @@ export class Catalog {
     return { databases, subscriptions: states.flat() };
   }
 
-  /** Null: there is no such database. Rejects if they cannot be read. */
+  /**
+   * Reads what is needed to predict the effects of these changes of publications. Returns null if the
+   * database does not exist. Rejects if the facts cannot be read.
+   */
   async publicationFacts(database: string, changes: PublicationChanges): Promise<PublicationFacts | null> {
     try {
       return await this.#in(database, SESSION, (sql) =>
@@ -175,7 +197,10 @@ export class Catalog {
     }
   }
 
-  /** As in `SubscriptionWatchOptions`. */
+  /**
+   * Returns a sample of every subscription on the server. With `declared` the check is thorough: it also
+   * queries each database and its publishers (see `SubscriptionWatchOptions`).
+   */
   async sampleSubscriptions(
     declared: Readonly<Record<string, DatabaseSpec>> | null,
   ): Promise<readonly SubscriptionSample[]> {
@@ -196,7 +221,11 @@ export class Catalog {
     }));
   }
 
-  /** Empty: a database takes no connections or is locked, so what was found before still holds. */
+  /**
+   * Finds the tables through which the subscription would run an ordinary role's code as the superuser.
+   * Returns an empty object if a database accepts no connections or is locked, so that the previous finding
+   * remains valid.
+   */
   async #exposedBy(
     { id, database, name, isEnabled }: SubscriptionSample,
     declared: Readonly<Record<string, DatabaseSpec>>,
@@ -220,7 +249,7 @@ export class Catalog {
     }
   }
 
-  /** As in `SubscriptionWatchOptions`. */
+  /** Returns the publishers of this server's subscriptions that use a slot of this name. */
   async slotHolders(slot: string): Promise<readonly PublisherAccess[]> {
     const rows = await this.#within((sql) =>
       sql.unsafe<{ conninfo: string }[]>(
@@ -231,13 +260,19 @@ export class Catalog {
     return rows.map(({ conninfo }) => accessIn(conninfo));
   }
 
-  /** As `dropSlots`. */
+  /**
+   * Drops the slots on a publisher that `choose` selects. The imported function of the same name has the
+   * details.
+   */
   dropSlots(access: PublisherAccess, choose: Parameters<typeof dropSlots>[3]): ReturnType<typeof dropSlots> {
     const { socketDirectory, port, home, clock } = this.#options;
     return dropSlots(access, { socketDirectory, port, major: home().major }, clock, choose);
   }
 
-  /** Empty: the server logs elsewhere. */
+  /**
+   * Returns the last messages of the server's log. The list is empty if the server logs to another
+   * destination.
+   */
   async logTail(): Promise<readonly Message[]> {
     const [row] = await this.#within((sql) =>
       sql.unsafe<{ tail: Buffer | null; format: LogFormat }[]>(LOG_TAIL_QUERY),
@@ -245,13 +280,19 @@ export class Catalog {
     return messagesIn(row?.tail?.toString() ?? "", row?.format ?? "stderr");
   }
 
-  /** As `keepPaused`. */
+  /**
+   * Pauses all subscriptions once after a restore, and returns the subscriptions that are still paused (see
+   * `keep-paused.ts`).
+   */
   keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]> {
     const { database } = this.#options.home();
     return this.#in(database, SESSION, (sql) => keepPaused(sql, pause));
   }
 
-  /** Null: it takes no connections. */
+  /**
+   * Reads the contents of one database. Returns null if PostgreSQL answers with an error, for example because
+   * the database accepts no connections.
+   */
   async #look(
     database: string,
     { extensions, schemas, creators, columnsIn, logical }: InsideQuestion,
@@ -273,7 +314,10 @@ export class Catalog {
     }
   }
 
-  /** Over a connection that ends with it: an open one would keep the database from being dropped. */
+  /**
+   * Runs `work` in a new session, and closes the session afterwards: an open connection would prevent
+   * dropping the database.
+   */
   async #in<T>(
     database: string,
     session: Readonly<Record<string, string>>,
@@ -291,9 +335,11 @@ export class Catalog {
   }
 
   /**
-   * Carries statements out in their order, many to a commit; one that fails takes none of the others along.
+   * Runs the statements in their order, many in one transaction. Only consecutive `CREATE ROLE` and `ALTER
+   * ROLE` statements may run concurrently. A failed statement does not prevent the others.
    *
-   * @returns for each why it failed, or null. Rejects if the connection was lost: some may have been carried out.
+   * @returns for each statement why it failed, or null. Rejects if the connection was lost, in which case
+   * some statements may have been applied.
    */
   async run(
     statements: readonly CatalogStatement[],
@@ -316,13 +362,17 @@ export class Catalog {
     return results;
   }
 
-  /** In a session of its own: what makes or drops a database is no part of a transaction, and an extension is a script of its own. */
+  /**
+   * Runs a statement in a separate session. `CREATE DATABASE` and `DROP DATABASE` cannot be part of a
+   * transaction, a change inside a database needs a connection to it, and an extension runs a whole script.
+   */
   #runAlone(statement: CatalogStatement, noteLeft: NoteLeftSlot | undefined): Promise<CatalogFailure | null> {
     const database = "inside" in statement ? statement.inside : this.#options.home().database;
     if (isLogicalStatement(statement))
       return this.#slow.run(statement, () => failureOf(() => this.#replicate(database, statement, noteLeft)));
     if ("extension" in statement) {
-      // The driver leaves out what is empty.
+      // The driver omits an empty setting, so with an empty `path` the session gets the database's
+      // `search_path`.
       const change = () =>
         changeExtension(statement, (path, work) =>
           this.#in(database, { ...SESSION, search_path: path }, work),
@@ -363,7 +413,10 @@ export class Catalog {
     return (await inLanes(inBatches(group, BATCH), lanes, (batch) => this.#runBatch(batch))).flat();
   }
 
-  /** Statements that still run are rejected, and PostgreSQL takes them back. */
+  /**
+   * Closes all sessions. The calls of statements that are still running reject, and PostgreSQL rolls those
+   * statements back.
+   */
   async close(): Promise<void> {
     const open = [this.#sql, ...this.#inside];
     this.#sql = null;
@@ -374,7 +427,7 @@ export class Catalog {
   async #runBatch(batch: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
     const texts = batch.flatMap((each) => (isLogicalStatement(each) ? [] : [renderCatalogStatement(each)]));
     if (texts.length > 1) {
-      // Several statements in one message are one transaction.
+      // PostgreSQL runs several statements in one message as one transaction.
       const failure = await this.#attempt(texts.join(";\n"));
       if (failure === null) return texts.map(() => null);
     }
@@ -387,19 +440,25 @@ export class Catalog {
     return failureOf(() => this.#within((sql) => sql.unsafe(text).simple()));
   }
 
+  /**
+   * Runs `work` on the shared connection pool, which is opened at the first use and discarded after a
+   * connection error.
+   */
   async #within<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     this.#sql ??= this.#connect(this.#options.home().database, SESSION, LANES);
     const sql = this.#sql;
     try {
       return await work(sql);
     } catch (error) {
-      // A login that is refused may have the settings of another major.
+      // A refused login is `FATAL`. The pool is discarded then too, because its settings may be those for
+      // another major version.
       const isUsable = error instanceof postgres.PostgresError && error.severity !== "FATAL";
       if (!isUsable && this.#sql === sql) {
         this.#sql = null;
         sql.end({ timeout: 0 }).catch(() => undefined);
       }
-      // What the driver hangs on to an error is the statement.
+      // The driver attaches the statement to its errors, and the statement may contain a verifier. So only
+      // the masked message is passed on.
       throw error instanceof postgres.PostgresError
         ? error
         : new Error(messageOf(error).replace(VERIFIER, "***"));
@@ -412,7 +471,9 @@ export class Catalog {
   }
 }
 
-/** So many at a time. The results are in the order of the items. */
+/**
+ * Runs `work` for each item, with at most `lanes` calls at a time. The results are in the order of the items.
+ */
 async function inLanes<Item, Done>(
   items: readonly Item[],
   lanes: number,
@@ -427,19 +488,24 @@ async function inLanes<Item, Done>(
   return results;
 }
 
-/** The database in which nobody may be connected. Null: there is none. */
+/**
+ * Returns the database to which nobody may be connected while the statement runs, or null if there is none.
+ */
 function databaseToEmpty(statement: CatalogStatement): string | null {
   if (statement.kind === "create-database") return statement.template ?? "template1";
   return statement.kind === "drop-database" ? statement.database : null;
 }
 
-/** How a statement is carried out, and so with which others. */
+/**
+ * Returns how a statement is run: `alone` in a separate session, `apart` in batches that run concurrently, or
+ * `together` in batches that run in order.
+ */
 function wayOf(statement: CatalogStatement): "alone" | "apart" | "together" {
   if ("inside" in statement) return "alone";
   switch (statement.kind) {
     case "create-role":
     case "alter-role":
-      // Whatever order such statements come in, each does the same.
+      // Each of these statements concerns one role, so their order does not matter.
       return "apart";
     case "create-database":
     case "drop-database":
@@ -449,7 +515,9 @@ function wayOf(statement: CatalogStatement): "alone" | "apart" | "together" {
   }
 }
 
-/** Null: it was carried out. Rejects if the connection was lost. */
+/**
+ * Runs `work`, and returns PostgreSQL's error, or null if there was none. Rejects if the connection was lost.
+ */
 async function failureOf(work: () => Promise<unknown>): Promise<CatalogFailure | null> {
   try {
     await work();
@@ -458,7 +526,8 @@ async function failureOf(work: () => Promise<unknown>): Promise<CatalogFailure |
     if (!(error instanceof postgres.PostgresError)) throw error;
     const { code, message, detail, hint } = error;
     const said = [message, detail, hint].filter((each) => each !== undefined && each !== "").join(". ");
-    // Of a subscription that cannot connect, PostgreSQL may quote the connection string.
+    // If a subscription cannot connect, PostgreSQL may quote its connection string, which can contain a
+    // password.
     const told = maskedText(said.replace(VERIFIER, "***"));
     return { isPassing: PASSING.test(code), message: told.slice(0, 1_000) };
   }

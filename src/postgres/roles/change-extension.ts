@@ -1,9 +1,12 @@
 /**
- * Runs an extension's script as the superuser, without the search path of the database, which its owner chooses.
+ * Runs an extension's script as the superuser, but without the database's `search_path`, which the database's
+ * owner controls.
  *
- * PostGIS's scripts leave the path that PostgreSQL gives them: they go on with the one that the session began with, or with the one that is stored
- * for the database, and store that with their own schema. So both are only the schemas of the required extensions while a script runs. PostgreSQL
- * has those on each script's path anyway. Afterwards the database has its own path again, with whatever the script has added.
+ * PostGIS's scripts abandon the path that PostgreSQL sets for them. They continue with the path that the
+ * session started with, or with the path that is stored for the database, and they store that path with their
+ * own schema added. So while a script runs, both paths contain only the schemas of the required extensions,
+ * which PostgreSQL puts on every script's path anyway. Afterwards the database gets its previous path back,
+ * with any schemas that the script has added.
  */
 import type postgres from "postgres";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
@@ -11,7 +14,10 @@ import type { CatalogStatement } from "../../cluster/roles/catalog.ts";
 import { identifier, literal } from "../quote-sql.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 
-/** A session of the superuser in the statement's database, which begins with this search path. Empty: with the database's. */
+/**
+ * Runs `work` in a superuser session in the statement's database. The session starts with `path` as its
+ * `search_path`, or with the database's if `path` is empty.
+ */
 type InSession = <T>(path: string, work: (sql: postgres.Sql) => Promise<T>) => Promise<T>;
 
 const OWN_PATH = "SET LOCAL search_path = pg_catalog";
@@ -27,7 +33,7 @@ const STORED_QUERY = `
   SELECT substr(setting, length('search_path=') + 1) AS path FROM pg_db_role_setting JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
   WHERE setrole = 0 AND datname = current_database() AND starts_with(setting, 'search_path=')`;
 
-/** Rejects with PostgreSQL's message. */
+/** Creates, updates, moves or drops an extension. Rejects with PostgreSQL's message. */
 export async function changeExtension(
   statement: Extract<CatalogStatement, { readonly extension: string }>,
   inSession: InSession,
@@ -39,7 +45,9 @@ export async function changeExtension(
     return { first: row?.first ?? "", usual: row?.usual ?? "", required: rows.map(({ schema }) => schema) };
   });
   const narrow = required.length === 0 ? "pg_catalog" : required.map(identifier).join(", ");
-  // It goes where a person's CREATE EXTENSION would put it. As the path, and not by name: an extension that knows its own schema goes there.
+  // A new extension without a declared schema goes where a manual `CREATE EXTENSION` would put it. That
+  // schema is set as the path instead of a `SCHEMA` clause, so that an extension with a fixed schema still
+  // goes to its fixed one.
   const place = statement.kind === "create-extension" && statement.schema === null ? first : "pg_catalog";
   const alter = `ALTER DATABASE ${identifier(statement.inside)}`;
   const storing = (path: string | undefined) =>
@@ -53,7 +61,7 @@ export async function changeExtension(
       await sql.unsafe(OWN_PATH);
       const before = await stored();
       await run(storing(narrow));
-      // Each text after SET is one name, whatever is in it.
+      // `SET` takes each string literal as one schema name, whatever characters it contains.
       await run(`SET LOCAL search_path = ${literal(place)}; ${renderCatalogStatement(statement)}`);
       const base = before ?? usual;
       const known = [...namesIn(narrow), ...namesIn(base)];

@@ -1,4 +1,4 @@
-/** Ends the sessions of some roles on the local server. */
+/** Terminates the sessions of given roles on the local server. */
 
 import { ENDING_MS_MAX } from "../../cluster/pooler/renewal.ts";
 import type { EndedSessions } from "../../cluster/roles/calls.ts";
@@ -7,7 +7,10 @@ import { literal } from "../quote-sql.ts";
 
 const POLL_MS = 100;
 
-/** A session counts as ended when the server does not list it any more. Rejects if the server cannot be asked. */
+/**
+ * Terminates the sessions of the roles, and waits a limited time for them to exit. A session has ended when
+ * `pg_stat_activity` no longer lists it. Rejects if the server does not answer.
+ */
 export async function endSessionsOf(
   server: SuperuserServer,
   home: SuperuserHome,
@@ -17,7 +20,8 @@ export async function endSessionsOf(
   const { clock } = server;
   const query = queriesWithin(server, home, deadlineMs);
   const names = roles.map(literal).join(", ");
-  // Workers of subscriptions and extensions are no logins, and would be started again.
+  // The workers of subscriptions and extensions are left out, because they are no logins and would be started
+  // again.
   const sessions = `pg_stat_activity WHERE usename IN (${names}) AND backend_type IN ('client backend', 'walsender')`;
   const ask = <Row extends object>(sql: string) => query<Row>(home.database, sql);
   const known = await ask(`SELECT FROM pg_roles WHERE rolname IN (${names})`);

@@ -1,17 +1,23 @@
-/** Statements that grow with a database, or wait for transactions, publishers or standbys, go on in the background. So they hold up no other declaration. */
+/**
+ * Lets slow statements continue in the background, so that they delay no other declaration. A statement is
+ * slow if its work grows with a database, or if it waits for transactions, publishers or standbys.
+ */
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { CatalogFailure, CatalogStatement } from "../../cluster/roles/catalog.ts";
 
 interface Begun {
   readonly text: string;
-  /** A sentence for as long as it runs. */
+  /** The sentence that is reported for as long as the statement runs. */
   readonly wait: string;
-  /** Undefined: it still runs. */
+  /** Undefined while the statement runs, and null if it has succeeded. */
   failure?: CatalogFailure | null;
 }
 
-/** For a statement that waits for others, and for one that works. */
+/**
+ * How long the caller waits before the statement continues in the background: `waits` for a statement about a
+ * subscription or slot, which waits for others, and `works` for any other.
+ */
 const AWAITED_MS = { waits: 1_000, works: 10_000 };
 const WAITS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
   "create-subscription":
@@ -22,7 +28,7 @@ const WAITS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
   "drop-logical-slot": "It waits for the standbys.",
 };
 
-/** One statement at a time for each subscription, slot and database. */
+/** Runs at most one statement at a time for each subscription, slot and database. */
 export class SlowStatements {
   readonly #clock: Clock;
   readonly #begun = new Map<string, Begun>();
@@ -31,7 +37,10 @@ export class SlowStatements {
     this.#clock = clock;
   }
 
-  /** The passing failure of a statement about a database that is still being created or dropped. Null: it is about none. */
+  /**
+   * Returns a transient failure if the statement concerns a database that is still being created or dropped.
+   * Otherwise returns null.
+   */
   whyEarly(statement: CatalogStatement): CatalogFailure | null {
     const database = "inside" in statement ? statement.inside : "database" in statement && statement.database;
     const begun = this.#begun.get(JSON.stringify({ database }));
@@ -40,19 +49,25 @@ export class SlowStatements {
       : { isPassing: true, message: begun.wait };
   }
 
-  /** While it runs, that is a passing failure. If it fails later, the next try of the same statement gets that failure. */
+  /**
+   * Starts the statement, and returns its result if it finishes soon. While the statement still runs, the
+   * result is a transient failure. If it fails in the background, the next call with the same statement
+   * returns that failure.
+   */
   async run(
     statement: CatalogStatement,
     work: () => Promise<CatalogFailure | null>,
   ): Promise<CatalogFailure | null> {
     const subject = subjectOf(statement);
     const key = JSON.stringify(subject);
-    // A subscription's own new slot makes the next plan choose another name.
+    // The slot name is left out of the comparison, because the next plan sees the slot that this subscription
+    // has just created, and chooses another name.
     const text = JSON.stringify({ ...statement, slot: null });
     let begun = this.#begun.get(key);
     if (begun?.failure === null && begun.text === text) {
       this.#begun.delete(key);
-      // The plan may be from before it ended.
+      // The statement has succeeded in the background, and the caller's plan may be from before that. So the
+      // statement is not run again.
       return { isPassing: true, message: "The statement has finished. Its result is being checked." };
     }
     if (begun === undefined || (begun.failure !== undefined && begun.text !== text)) {
@@ -77,12 +92,15 @@ export class SlowStatements {
         begun.failure = failure;
         timer.abort();
       });
-    // An aborted sleep means that the work has ended.
+    // The sleep is aborted when the statement finishes.
     await this.#clock.sleep(awaitedMs, timer.signal).catch(() => ended);
   }
 }
 
-/** A database can be dropped while a statement in it hangs, so these are two subjects. */
+/**
+ * Returns the object of the statement, for which only one statement may run at a time. A database and its
+ * contents are separate objects, so that the database can be dropped while a statement in it hangs.
+ */
 function subjectOf(statement: CatalogStatement): Readonly<Record<string, unknown>> {
   if ("subscription" in statement) return { inside: statement.inside, subscription: statement.subscription };
   if ("slot" in statement) return { slot: statement.slot };

@@ -1,6 +1,7 @@
 /**
- * Whether a source still has the WAL that a standby has. PostgreSQL only checks that the next record names the place of the last one, and
- * a source that was set back can pass that.
+ * Checks whether a source still has the same WAL as a standby. PostgreSQL only checks that the next record
+ * points back to the position of the last one, and a source that was restored from an older copy can pass
+ * that check.
  */
 import { createHash } from "node:crypto";
 import { closeSync, readSync } from "node:fs";
@@ -12,12 +13,15 @@ import type { Likeness, SourceHistory } from "../../cluster/site/following.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
 import { askInDatabase, type Guest, isKeptOut } from "./guest-psql.ts";
 
-/** Many records, with their checksums and times. */
+/** The size of one sample. It covers many records, with their checksums and timestamps. */
 const SAMPLE_BYTES = 32_768;
 
 type History = Pick<SourceHistory, "timeline" | "ancestors">;
 
-/** Some bytes of WAL, and where the source has them. */
+/**
+ * The SHA-256 digest of some bytes of WAL, with the name of the source's segment file that should have them,
+ * and their offset in that file.
+ */
 export interface Sample {
   readonly name: string;
   readonly at: number;
@@ -26,8 +30,9 @@ export interface Sample {
 }
 
 /**
- * The last bytes that were written before `lsn`, and those of the segment before: after a switch the last one may have a single record.
- * The newest first, and only what the directory has.
+ * Returns samples of the last WAL bytes before `lsn`, and of the last bytes of the previous segment, because
+ * after a WAL switch the last segment may have only a single record. The newest sample comes first. A segment
+ * that is missing from the directory is left out.
  */
 export function samplesOf(
   walDirectory: string,
@@ -52,7 +57,8 @@ export function samplesOf(
       const bytes = Buffer.alloc(written - at);
       if (written === 0 || readSync(file, bytes, 0, bytes.length, at) !== bytes.length) return [];
       const digest = createHash("sha256").update(bytes).digest("hex");
-      // A timeline's first file begins with its parent's records, and only that one is sure to be kept.
+      // The source is asked for the file of the newest timeline that has this segment. A timeline's first
+      // file starts with its parent's records, and only that file is sure to be retained.
       return [{ name: nameUpTo(start + segmentBytes), at, length: bytes.length, digest }];
     } finally {
       closeSync(file);
@@ -60,7 +66,10 @@ export function samplesOf(
   });
 }
 
-/** The zeros after a switch are the same in every history. */
+/**
+ * Returns how many bytes of the segment are written WAL pages, by binary search. The zeros after a WAL switch
+ * are left out, because they are the same in every history.
+ */
 function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBytes }: WalForm): number {
   let written = 0;
   let unwritten = Math.ceil(bytesMax / pageBytes);
@@ -72,7 +81,9 @@ function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBy
   return Math.min(bytesMax, written * pageBytes);
 }
 
-/** The error says why the source has not answered this time. */
+/**
+ * Compares the samples with the source's WAL files. The error says why the source did not answer this time.
+ */
 export async function compareWithSource(
   guest: Guest,
   samples: readonly Sample[],

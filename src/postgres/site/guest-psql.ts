@@ -1,21 +1,25 @@
-/** Questions to a server outside the cluster. */
+/** Runs `psql` against a server outside the cluster. */
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { type PsqlResult, psql } from "../psql.ts";
 
+/** What is needed to run `psql` against a server outside the cluster. */
 export interface Guest {
   readonly binDirectory: string;
   readonly server: ReplicationConnection;
   readonly signal: AbortSignal;
 }
 
-/** Commands of the replication protocol, which need only the attribute REPLICATION. The first line of the answer is the server's version. */
+/**
+ * Sends commands of the replication protocol, which need only the attribute REPLICATION. The first line of
+ * the answer is the server's version number.
+ */
 export function askAsStandby({ server, ...run }: Guest, commands: readonly string[]): Promise<PsqlResult> {
   const script = ["\\echo :SERVER_VERSION_NUM", ...commands.map((command) => `${command};`)].join("\n");
   return psql({ ...run, session: { kind: "replication", server }, script });
 }
 
-/** Asks in the members' second database if that fails in their first. */
+/** Runs `ask` in the first of `MEMBER_DATABASES`, and in the second if that fails. */
 export async function inMemberDatabase<Answer extends { readonly ok: boolean }>(
   ask: (database: string) => Promise<Answer>,
 ): Promise<Answer> {
@@ -24,12 +28,12 @@ export async function inMemberDatabase<Answer extends { readonly ok: boolean }>(
   return answer.ok ? answer : ask(second);
 }
 
-/** A script for `psql`, in the first database that lets the login in. */
+/** Runs a `psql` script in the first of `MEMBER_DATABASES` in which it succeeds. */
 export function askBySql(guest: Guest, script: string): Promise<PsqlResult> {
   return inMemberDatabase((database) => askInDatabase(guest, database, script));
 }
 
-/** The same in this database. */
+/** Runs a `psql` script in the given database. */
 export function askInDatabase(
   { server, ...run }: Guest,
   database: string,
@@ -39,8 +43,10 @@ export function askInDatabase(
 }
 
 /**
- * Whether the source keeps the login out of this database for good, by a rule or a privilege. A WAL sender for a database meets the same rules
- * as a session but no limit of connections, and a plain one shows that the server takes the login at all.
+ * Checks whether the source permanently denies the login access to this database, by a `pg_hba.conf` rule or
+ * a missing privilege. A physical replication connection first shows that the server accepts the login at
+ * all. A replication connection to the database is then subject to the same rules as a session, but not to
+ * its connection limits.
  */
 export async function isKeptOut(guest: Guest, database: string): Promise<boolean> {
   if (!(await askAsStandby(guest, [])).ok) return false;

@@ -1,4 +1,4 @@
-/** Asks all hosts of a source at once which of them accepts writes, and on which timeline. */
+/** Probes all hosts of a source in parallel, to find which of them accepts writes, and on which timeline. */
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
@@ -16,11 +16,17 @@ import { MARK_BYTES, markIn } from "../wal/timeline-mark.ts";
 import { segmentName, type WalForm } from "../wal/wal-segments.ts";
 import { askAsStandby, askBySql, type Guest, isKeptOut } from "./guest-psql.ts";
 
-/** Once a primary is found, the others get this long. After a failover the old one is often silent, and must not hold up the news. */
+/**
+ * How long the other hosts get to answer once a primary is found. After a failover the old primary is often
+ * unresponsive, and must not delay the result.
+ */
 const OTHERS_MS = 1_000;
 const MAJOR_MIN = 15;
 
-/** In this order: a server that is out of recovery stays so, and then names the timeline that it writes. */
+/**
+ * The order of the commands matters: a server that has left recovery never returns to it, so the timeline
+ * that it names afterwards is the one that it writes.
+ */
 const IDENTIFY = ["SHOW in_hot_standby", "IDENTIFY_SYSTEM", "SHOW wal_segment_size", "SHOW wal_block_size"];
 
 interface Beginning {
@@ -33,7 +39,7 @@ interface Found {
   readonly primary?: SourcePrimary;
 }
 
-/** Never rejects. */
+/** Probes all servers, and returns the primary with the newest timeline. It never rejects. */
 export async function lookAtSource(
   binDirectory: string,
   servers: readonly ReplicationConnection[],
@@ -59,7 +65,8 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
   const asked = await askAsStandby(guest, IDENTIFY);
   if (!asked.ok && REFUSAL.test(asked.error.why)) {
-    // Members of every release know a server that runs by the word FATAL (`cluster/site/sightings.ts`).
+    // Members of every release recognize a running server by the word FATAL (`cluster/site/sightings.ts`), so
+    // that word replaces the server's translated severity.
     const runs = await isAccepting({ ...guest, session: { kind: "replication", server: guest.server } });
     const problem = asked.error.why.replace(/(?<=failed: )[^\sa-z:]+: /g, runs ? "FATAL: " : "");
     return { host: { address, state: "failed", problem } };
@@ -96,7 +103,7 @@ function troubleOf({ why, lines, wasCancelled }: PsqlFailure): Omit<SourceHost, 
       state: "failed",
       problem: `it runs PostgreSQL ${major}, and guacamole needs ${MAJOR_MIN} or later`,
     };
-  // A name may have several addresses, and libpq tells of each.
+  // A host name may have several addresses, and libpq reports an error for each.
   const causes = why.split(/connection to server /).slice(1);
   const all = (cause: RegExp) => causes.length > 0 && causes.every((each) => cause.test(each));
   if (all(/failed: Connection refused/)) return { state: "refused", problem: "connection refused" };
@@ -104,7 +111,10 @@ function troubleOf({ why, lines, wasCancelled }: PsqlFailure): Omit<SourceHost, 
   return { state: isSilent ? "silent" : "failed", problem: why };
 }
 
-/** What takes SQL, and grants. Without them nothing can be rewound, so no checkpoint is waited for. */
+/**
+ * Reads the facts about the primary's WAL that need an SQL session and grants. Without those, `pg_rewind`
+ * cannot run either, so `hasCheckpointed` is true and no member waits for a checkpoint.
+ */
 async function askAboutWal(
   guest: Guest,
   { timeline, lsn }: Position,
@@ -146,7 +156,10 @@ async function askAboutWal(
   };
 }
 
-/** The column `failover` exists since 17. The name of a slot has no comma. */
+/**
+ * Lists the failover slots and `SITE_SLOT`. The column `failover` exists only since PostgreSQL 17, so it is
+ * read through `to_jsonb`. The names are joined by commas, which no slot name contains.
+ */
 const LOGICAL_QUERY = `SELECT 'logical', string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots slot
   WHERE (slot_name = '${SITE_SLOT}' OR to_jsonb(slot)->>'failover' = 'true')
     AND NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND to_jsonb(slot)->>'invalidation_reason' IS NULL;
@@ -159,7 +172,10 @@ function logicalIn(answer: string | undefined): Pick<SourcePrimary, "logical"> {
   return { logical: { slots, hasSiteSlot: names.includes(SITE_SLOT) } };
 }
 
-/** Privileges are asked first: a refusal would be a line in the source's log at each look. */
+/**
+ * Builds the `psql` script for `askAboutWal`. The script checks each privilege first, because a denied call
+ * would add a line to the source's log at every probe.
+ */
 function walScript(
   beginnings: readonly Beginning[],
   lsn: Lsn,
@@ -190,8 +206,9 @@ function walScript(
 }
 
 /**
- * Where the unbroken run of files begins that ends at `lsn`. An older file may stay behind until it is archived, and the last file of a timeline
- * is of no use: the server sends that segment from the next timeline's.
+ * Builds the query for the start of the unbroken run of WAL files that ends at `lsn`. An older file may
+ * remain after a gap until it is archived. The last file of an earlier timeline is ignored, because the
+ * server sends that segment from the next timeline's file.
  */
 function oldestQuery(
   files: string,

@@ -1,6 +1,7 @@
 /**
- * A clone or a rewind brings the configuration files of its source. Those of a server outside the cluster are not for this host: they name
- * its files, libraries and memory, and an `archive_command` that would write into its archive.
+ * Replaces the configuration files that a clone or a rewind copies from a server outside the cluster. Those
+ * files do not suit this host: they name the source's files, libraries and memory sizes, and an
+ * `archive_command` that would write into the source's archive.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +23,11 @@ const HEAD = `# Settings of the server that this data was copied from.
 # Those of the cluster count more: 'guacamole config show'.
 `;
 
-/** Gives a clone a base file with `CARRIED_SETTINGS`, as far as this host knows their locales and time zones. The source's files stay beside it. */
+/**
+ * Gives a clone a new `postgresql.conf` with the source's values of `CARRIED_SETTINGS`. A value that this
+ * host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's files are kept
+ * beside the new ones.
+ */
 export async function replaceSourceFiles(
   { binDirectory, workDirectory, source, program: { signal } }: CloneRun,
   log: Log,
@@ -38,12 +43,13 @@ export async function replaceSourceFiles(
     server: source,
     signal: AbortSignal.any([signal, AbortSignal.timeout(ASK_MS_MAX)]),
   };
-  // The sign keeps the line of an empty value.
+  // Each value is prefixed with `=`, so that an empty value still has its line in the output.
   const asked = await askAsStandby(
     guest,
     CARRIED_SETTINGS.map((name) => `\\echo -n =\nSHOW ${name}`),
   );
-  // Hours of copying are not given up for it: each start raises the limits to what the data needs.
+  // A failure here does not discard hours of cloning, because each start raises the standby limits to what
+  // the data needs.
   if (!asked.ok)
     return log.warn("supervisor.clone.settings-not-copied", {
       names: CARRIED_SETTINGS.join(", "),
@@ -61,14 +67,20 @@ export async function replaceSourceFiles(
   writeDataFile(baseFile, `${head}${lines.join("")}`);
 }
 
-/** With large segments PostgreSQL does not start on its built-in sizes. These are the ones that initdb writes. */
+/**
+ * Returns the WAL size settings for large segments, with which PostgreSQL does not start on its built-in
+ * sizes. The values are those that `initdb` writes.
+ */
 function walSizesFor(segmentMb: number): string {
   return segmentMb > SEGMENT_MB_MAX
     ? `min_wal_size = ${5 * segmentMb}MB\nmax_wal_size = ${64 * segmentMb}MB\n`
     : "";
 }
 
-/** Call it before a rewind. @returns what puts this member's files back after it. */
+/**
+ * Reads this member's configuration files, and must be called before a rewind.
+ * @returns a function that restores them after the rewind.
+ */
 export function keepOwnFiles(dataDirectory: string): () => void {
   const own = [BASE_FILE, AUTO_FILE].map((name) => {
     const file = join(dataDirectory, name);
@@ -80,7 +92,7 @@ export function keepOwnFiles(dataDirectory: string): () => void {
   };
 }
 
-/** With it the data would look like Patroni's. */
+/** Removes Patroni's file, with which the data would look as if Patroni managed it. */
 function removeManagersFiles(dataDirectory: string): void {
   rmSync(join(dataDirectory, "patroni.dynamic.json"), { force: true });
 }

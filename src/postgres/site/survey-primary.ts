@@ -18,7 +18,10 @@ const CATALOG_SCRIPT = `
   SELECT lower(name) FROM pg_settings WHERE source IN ('configuration file', 'command line') AND setting <> boot_val
     ORDER BY 1 LIMIT ${SETTINGS_MAX};`;
 
-/** Asks a source's primary what decides whether it can be followed. The error is for people. */
+/**
+ * Queries a source's primary for the facts that decide whether this cluster can replicate from it. The error
+ * is a message for users.
+ */
 export async function surveyPrimary(
   binDirectory: string,
   server: ReplicationConnection,

@@ -1,12 +1,16 @@
-/** Asks a primary whose disk is in trouble how its clients fare. */
+/**
+ * Checks how a stalled or full disk affects a primary's clients: which statements and logins wait, and how
+ * many transactions were rolled back.
+ */
 import type postgres from "postgres";
 import type { ClientTrouble } from "../../cluster/probed-server.ts";
 import { childIdsOf, processStat, readProcess } from "../../system/own-processes.ts";
 import { OWN_NAME } from "../own-session.ts";
 
 /**
- * Besides I/O itself, these waits are for a process that may be waiting for the disk: one that holds a lightweight lock, a buffer or a
- * table, or a WAL sender. `BufferIO` is `BufferIo` since 17.
+ * Lists the server's processes, and whether each waits. Besides I/O itself, the query includes waits for
+ * another process that may be waiting for the disk: the holder of a lightweight lock, a buffer or a table, or
+ * a WAL sender. `BufferIO` is spelled `BufferIo` since PostgreSQL 17.
  */
 const CLIENTS_QUERY = `
   SELECT pg_backend_pid() AS pid,
@@ -26,7 +30,7 @@ interface ClientsRow {
     readonly pid: number;
     readonly name: string;
     readonly isOfClient: boolean;
-    /** Null: PostgreSQL shows no wait at all. */
+    /** Null if PostgreSQL shows no wait event for the process. */
     readonly isWaiting: boolean | null;
   }[];
 }
@@ -34,10 +38,12 @@ interface ClientsRow {
 export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTrouble> {
   const [row] = await sql.unsafe<ClientsRow[]>(CLIENTS_QUERY);
   if (row === undefined) throw new Error("a query for one row answers with none");
-  // From another container the processes cannot be seen, so a client may hang unnoticed. The disk's own test then has to decide.
+  // PostgreSQL's processes are invisible from another container, so a client may hang unnoticed. A waiting
+  // client is assumed then, so that the disk test decides.
   if (readProcess(row.pid, "comm")?.trim() !== "postgres")
     return { waiting: ["unseen"], rollbacks: row.rollbacks };
-  // PostgreSQL shows no wait while it creates a file or writes its log, so the kernel says whether such a process runs.
+  // PostgreSQL shows no wait event while it creates a file or writes its log. So for a process without a wait
+  // event, the kernel's process state shows whether it runs.
   const statements = row.processes.filter(
     ({ pid, isOfClient, isWaiting }) => isOfClient && (isWaiting ?? processStat(pid)?.[0] !== "R"),
   );
@@ -45,10 +51,10 @@ export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTroubl
   return { waiting, rollbacks: row.rollbacks };
 }
 
-/** A client's address in a title, which a background worker's lacks. */
+/** Matches a client's address in a process title. The title of a background worker has no address. */
 const CLIENT_TITLE = /\S\(\d+\)|\[local\]/;
 
-/** The logins that are under way, which `pg_stat_activity` does not show yet. */
+/** Returns the processes of the logins that are under way, which `pg_stat_activity` does not show yet. */
 function loginsBeside({ pid, processes }: ClientsRow): readonly number[] {
   const known = new Set(processes.map((each) => each.pid));
   const children = childIdsOf(Number(processStat(pid)?.[1] ?? 0)) ?? [];

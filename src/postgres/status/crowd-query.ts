@@ -1,11 +1,16 @@
+/**
+ * The queries that show who uses a primary's WAL senders and connections, and that free one of them for a
+ * member.
+ */
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { IS_POOLED } from "../pooler/census-function.ts";
 
 /**
- * Answers with a `Crowd`. Anybody can choose a name for an application, so the role says who is guacamole; the superuser on the Unix socket
- * is the member, its backup, or whoever looks after the host. `reserved_connections` came with 16.
+ * Returns one row of the type `Crowd`. Any client can choose its `application_name`, so guacamole's sessions
+ * are recognized by their role. The superuser on the Unix socket is the member, its backup, or the host's
+ * administrator. `reserved_connections` exists since PostgreSQL 16.
  */
 export const CROWD_QUERY = `
   WITH sessions AS MATERIALIZED (
@@ -28,7 +33,10 @@ export const CROWD_QUERY = `
       ORDER BY backend_start DESC LIMIT 1) AS "idleSession"
   FROM sessions`;
 
-/** A session that has begun a transaction since it was chosen stays. One row if the process was told to end. */
+/**
+ * Terminates a WAL sender or an idle session, and returns one row if the process was signalled. A session
+ * that has started a transaction since it was chosen is spared.
+ */
 export const EVICT_QUERY = `
   SELECT pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE pid = $1::text::int AND (backend_type = 'walsender' OR state = 'idle')`;

@@ -1,4 +1,7 @@
-/** Tries the databases of the local PostgreSQL as applications need them: a session, the libraries of their functions, their collations. */
+/**
+ * Tests what applications need in each database of the local PostgreSQL: a session, the libraries of its
+ * functions, and its collations.
+ */
 import postgres from "postgres";
 import type { ChecksumFailure } from "../../cluster/member.ts";
 import { POOLER_DATABASE } from "../../cluster/pooler/pooler-access.ts";
@@ -10,9 +13,12 @@ import { identifier } from "../quote-sql.ts";
 import { refusalOf } from "./refusals.ts";
 
 /**
- * Templates are not tried, because a session in one holds up `CREATE DATABASE`. That statement fails if the template's collation has
- * another version, which shows from outside. A limit of -2 marks a database whose `DROP` was cut short. The row of `pg_stat_database`
- * without a name counts for the shared catalogs.
+ * Lists the databases to test, the collation versions of the templates, and the latest checksum failure.
+ *
+ * Templates are not tested, because a session in a template blocks `CREATE DATABASE`. That statement fails if
+ * the template's collation has another version, which can be seen without a session in the template. A
+ * connection limit of -2 means that a `DROP DATABASE` was interrupted. The row of `pg_stat_database` without
+ * a name is that of the shared catalogs.
  */
 export const DATABASES_QUERY = `
   SELECT
@@ -40,12 +46,14 @@ export function parseDatabases(row: DatabasesRow | undefined): DatabaseList {
   return { names: row?.names ?? [], templateTroubles, checksumFailure: row?.failure ?? null };
 }
 
-/** Objects below it are part of the program, not of a library. */
+/** Objects with a lower OID are built into PostgreSQL, and need no library. */
 const FIRST_UNPINNED_OID = 12_000;
 
 /**
- * The files are looked for where PostgreSQL would (`expand_dynamic_library_name`), and not loaded: code that no application runs must not
- * get the chance to crash the server. Since 18 a name in `$libdir` is looked for in the whole path.
+ * Lists the libraries that a database needs and the host lacks. The query searches for the files where
+ * PostgreSQL would (`expand_dynamic_library_name`), but does not load them: code that no application runs
+ * must not get the chance to crash the server. Since PostgreSQL 18, a name in `$libdir` is searched in all of
+ * `dynamic_library_path`.
  */
 const MISSING_LIBRARIES_QUERY = `
   WITH preloaded AS (
@@ -71,7 +79,10 @@ const MISSING_LIBRARIES_QUERY = `
     WHERE NOT (pg_stat_file(replace(place, '$libdir', path) || suffix, true)).isdir
   )`;
 
-/** A collation is compared with the version that it had when it was made. Of those that `initdb` imports, few are used. */
+/**
+ * Lists the collations that objects depend on, each with the version that was recorded at its creation. Few
+ * of the collations that `initdb` imports are used.
+ */
 const COLLATIONS_QUERY = `
   SELECT collation_.oid::text AS id, nspname AS schema, collname AS name, collversion AS recorded
   FROM pg_collation AS collation_ JOIN pg_namespace ON pg_namespace.oid = collnamespace
@@ -92,7 +103,7 @@ type Found = Omit<DatabaseTrouble, "database">;
 
 const DATABASES_TRIED = 3;
 
-/** Whether the first few of the applications' databases refuse a login for a fault. */
+/** Checks whether each of the first few application databases refuses a login with the cause `fault`. */
 export async function areAllFaulty(
   place: Place,
   databases: readonly string[],
@@ -107,7 +118,9 @@ export async function areAllFaulty(
   return true;
 }
 
-/** Rejects if the session cannot be opened, or ends. */
+/**
+ * Returns the problems of the session's database. Rejects if the session cannot be opened, or is terminated.
+ */
 export async function troublesIn(sql: postgres.Sql): Promise<readonly Found[]> {
   const missing = await sql.unsafe<{ name: string }[]>(MISSING_LIBRARIES_QUERY);
   const found = missing.map(({ name }): Found => {
@@ -121,7 +134,10 @@ export async function troublesIn(sql: postgres.Sql): Promise<readonly Found[]> {
   return found;
 }
 
-/** The version of the C library is told also for a locale that it lacks, so the collation is used once. */
+/**
+ * Tests one collation by comparing two strings with it. Asking for its version is not enough, because the C
+ * library reports a version even for a locale that it lacks.
+ */
 async function tryCollation(
   sql: postgres.Sql,
   { id, schema, name, recorded }: CollationRow,
@@ -132,7 +148,7 @@ async function tryCollation(
     return otherVersion(name, recorded, row?.actual ?? null);
   } catch (error) {
     if (!(error instanceof postgres.PostgresError)) throw error;
-    // It was dropped meanwhile, or it is of another encoding.
+    // The collation was dropped meanwhile, or is for another encoding.
     if (error.code === "42704" || error.code === "3F000") return [];
     if (!["22023", "0A000", "XX000"].includes(error.code)) throw error;
     return [{ kind: "collation", name, why: `the collation ${name} does not work: ${error.message}` }];

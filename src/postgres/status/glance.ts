@@ -1,6 +1,7 @@
 /**
- * The look at a server at rest. A glance reads shared memory only, and takes no lock. While it shows what it showed before the last whole
- * look, that one still holds: no catalog changes without WAL.
+ * The quick probe, which replaces the full probe while the server is idle. A quick probe reads only shared
+ * memory, and takes no lock. As long as its result is the same as just before the last full probe, the result
+ * of that full probe is still valid, because no catalog changes without WAL.
  */
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
@@ -11,12 +12,14 @@ import { parseProbeRow } from "../probe-row.ts";
 import { byDeadline, type LookingSession, lookBy, PREPARED } from "../probe-session.ts";
 import { PostmasterSleep } from "./postmaster-sleep.ts";
 
-/** For what a glance does not show. */
+/** A full probe runs at least this often, to find the changes that a quick probe does not show. */
 const WHOLE_MS = 30_000;
 
 /**
- * A directory changes when a file in it is made or removed. Every login needs files in these two, which sessions that are open have mapped
- * or read long ago. A writer that waits for a lightweight lock may not have got as far as WAL. `reserved_connections` came with 16.
+ * The query of the quick probe. It includes the change times of `/dev/shm` and `global`, which change when a
+ * file is created or removed there. Every login needs files in these two directories, while open sessions
+ * have mapped or read them long ago. A writer that waits for a lightweight lock may not have written its WAL
+ * yet, so that wait also sets `is_unflushed`. `reserved_connections` exists since PostgreSQL 16.
  */
 const GLANCE_QUERY = `
   SELECT
@@ -45,7 +48,7 @@ interface GlanceRow {
   readonly wal: string;
   readonly is_unflushed: boolean | null;
   readonly processes: string;
-  /** By the process of each WAL sender. */
+  /** The time of each standby's last reply, by the process ID of its WAL sender. */
   readonly replies: Readonly<Record<number, string | null>> | null;
   readonly pid: number;
   readonly quiet_ms: number | null;
@@ -54,12 +57,15 @@ interface GlanceRow {
   readonly archives: boolean;
 }
 
-/** Needs the superuser. `signs` are those of the last look: none if that was no glance, or a lock was in its way. */
+/**
+ * Probes an idle server, and runs a full probe only when needed. It needs a superuser session. `signs` holds
+ * the change indicators of the last probe, and is null if that was no quick probe, or if a lock blocked it.
+ */
 export class Glances {
   signs: Signs | null = null;
   readonly #clock: Clock;
   readonly #postmaster: PostmasterSleep;
-  /** The last whole look, and the glance just before it. */
+  /** The result of the last full probe, with the fingerprint of the quick probe just before it. */
   #whole: { readonly row: ProbeRow; readonly mark: string; readonly atMs: number } | null = null;
 
   constructor(clock: Clock) {
@@ -67,19 +73,22 @@ export class Glances {
     this.#postmaster = new PostmasterSleep(clock);
   }
 
-  /** A new session has got in, and ends now. */
+  /** Records that a test login has succeeded, and that its session is now closing. */
   noteLogin(): void {
     if (this.signs !== null) void this.#postmaster.noteLogin();
   }
 
-  /** Rejects as `lookBy` does. */
+  /**
+   * Probes the server, and reuses the last full probe's result if nothing has changed. Rejects in the same
+   * cases as `lookBy`.
+   */
   async look(session: LookingSession, untilMs: number): Promise<ProbedServer> {
     const { last } = session;
     const glance = await this.#glance(session, untilMs);
     if (glance === undefined) return lookBy(this.#clock, session, untilMs);
     const [mark, nowMs] = [`${glance.wal} ${glance.processes} ${glance.settings}`, this.#clock.nowMs()];
     const [whole, isLoginTried] = [this.#whole, this.#postmaster.hasWoken(glance.pid)];
-    // A delayed standby tells times.
+    // A delayed standby always gets a full probe, because its status contains times.
     const holds = whole?.mark === mark && whole.row === last && last.late === null;
     if (holds && nowMs - whole.atMs < WHOLE_MS) {
       this.signs = { ...signsOf(glance, last, true), isLoginTried };
@@ -93,7 +102,10 @@ export class Glances {
     return seen;
   }
 
-  /** Undefined: the server refuses a part of it, and a whole look tells whether that matters. */
+  /**
+   * Runs the quick probe. Returns undefined if the server refuses a part of the query. A full probe then
+   * shows whether that matters.
+   */
   async #glance({ sql }: LookingSession, untilMs: number): Promise<GlanceRow | undefined> {
     try {
       return (await byDeadline(this.#clock, untilMs, sql.unsafe<GlanceRow[]>(GLANCE_QUERY, [], PREPARED)))[0];
@@ -118,7 +130,10 @@ function signsOf(
   };
 }
 
-/** With what goes on at rest, too. */
+/**
+ * Updates a full probe's result with the values that change on an idle server too: the times of the last
+ * replication messages.
+ */
 function refreshed(row: ProbeRow, { replies, quiet_ms }: GlanceRow): ProbeRow {
   const standbys = row.standbys?.map((each) => ({ ...each, replied: replies?.[each.pid] ?? null })) ?? null;
   return { ...row, standbys, receiver_quiet_ms: quiet_ms };

@@ -2,9 +2,12 @@ import type { IdAges } from "../../cluster/status/obstacles.ts";
 import { OWN_NAME, queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 
 /**
- * It takes no transaction ID itself. A standby that reports its queries (`hot_standby_feedback`) shows in its slot, or else in its sender.
- * The snapshot of a VACUUM holds back no other, and neither does a slot that is lost.
- * PostgreSQL does not count a database that an interrupted DROP DATABASE has left invalid, which has the connection limit -2.
+ * Reads the ages of the oldest transaction and multixact IDs, and what holds back the xmin horizon. The query
+ * itself takes no transaction ID.
+ *
+ * A standby with `hot_standby_feedback` appears through its slot, or else through its WAL sender. The
+ * snapshot of a VACUUM holds back no other VACUUM, and neither does a lost slot. PostgreSQL ignores a
+ * database that an interrupted DROP DATABASE has left invalid, which has the connection limit -2.
  *
  * @see https://www.postgresql.org/docs/current/routine-vacuuming.html#VACUUM-FOR-WRAPAROUND
  */
@@ -45,7 +48,10 @@ const AGES_QUERY = `
 
 const DEADLINE_MS = 3_000;
 
-/** How old the oldest transaction and multixact IDs of the local server are, and who holds them. Rejects if it does not answer. */
+/**
+ * Reads how old the local server's oldest transaction and multixact IDs are, and who holds them. Rejects if
+ * the server does not answer.
+ */
 export async function readIdAges(server: SuperuserServer, home: SuperuserHome): Promise<IdAges> {
   const [row] = await queriesWithin(server, home, DEADLINE_MS)<IdAges>(home.database, AGES_QUERY);
   if (row === undefined) throw new Error("the query for the age of transaction IDs answers with no row");

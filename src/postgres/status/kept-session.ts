@@ -1,12 +1,13 @@
 /**
- * A session that one question leaves to the next. Above all one whose login has outlasted a deadline: on a busy server each new login would take
- * as long, so a member that always began anew would never get in, while applications do.
+ * Holds a session from one probe for the next. This matters most for a session whose login has outlasted a
+ * deadline. On a busy server each new login would take just as long, so a member that always started a new
+ * login would never connect, while applications do.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Login } from "../login-fallbacks.ts";
 import { ignoreClosed, type Session } from "../probe-session.ts";
 
-/** After this time from its login on, a session is not used again. */
+/** A session is not reused once this time has passed since it was opened. */
 export const KEPT_MS = 15_000;
 
 export class KeptSession<S extends Session> {
@@ -18,7 +19,10 @@ export class KeptSession<S extends Session> {
     this.#clock = clock;
   }
 
-  /** The kept session if it is of this login, young enough and wanted, or else a new one. The caller keeps it again, or ends it. */
+  /**
+   * Returns the retained session if it has the same login, is young enough, and passes the caller's test.
+   * Otherwise it opens a new session. The caller must pass the session to `keep`, or close it.
+   */
   async take(login: Login, open: () => Promise<S>, isWanted = (_: S) => true): Promise<S> {
     const [kept, nowMs] = [this.#session, this.#clock.nowMs()];
     if (kept?.login === login && isWanted(kept) && nowMs - (this.#sinceMs.get(kept) ?? nowMs) < KEPT_MS) {
@@ -36,7 +40,7 @@ export class KeptSession<S extends Session> {
     this.#session = session;
   }
 
-  /** Never rejects. */
+  /** Closes the retained session. Never rejects. */
   async drop(): Promise<void> {
     const kept = this.#session;
     this.#session = null;

@@ -1,6 +1,10 @@
 /**
- * What the standing session can still ask while catalogs are locked. A view or a catalog in a query is locked at each execution. A prepared
- * query of built-in functions takes no lock, as long as the session's caches have what it needs: so it is run now and then without a need.
+ * The queries that the member's long-lived probe session can still run while system catalogs are locked. They
+ * show whether the server works although new logins wait.
+ *
+ * A query locks each view and catalog that it names, at each execution. A prepared query that only calls
+ * built-in functions takes no lock, as long as the session's caches have what it needs. So the session runs
+ * these queries now and then to fill its caches.
  */
 
 import postgres from "postgres";
@@ -9,29 +13,42 @@ import type { LockWait } from "../../cluster/status/obstacles.ts";
 import { OWN_NAME } from "../own-session.ts";
 import type { ProbeRow, StandbyRow } from "../probe-query.ts";
 
-/** The session gives up a wait for a lock, so that it stays free to tell of it. Its test write waits for no standby. */
+/**
+ * The settings of the probe session. The session stops waiting for a lock quickly, so that it stays free to
+ * report the lock. Its test write waits for no standby.
+ */
 export const WITNESS_SETTINGS =
   "SET lock_timeout = '100ms'; SET plan_cache_mode = force_generic_plan; SET synchronous_commit = local";
 
-/** Of catalogs and their indexes, whose ids are fixed for a major, and of the members' role. */
+/**
+ * Reads the names, by OID, of the system catalogs and their indexes, and of the members' role. The OIDs of
+ * catalogs are fixed for a major version.
+ */
 export const CATALOG_NAMES_QUERY = `
   SELECT json_object_agg(oid, name) AS names FROM (
     SELECT oid, relname FROM pg_class WHERE relnamespace = 'pg_catalog'::regnamespace
     UNION ALL SELECT oid, rolname FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}'
   ) AS named (oid, name)`;
 
-/** To end a session PostgreSQL looks up its role, and only superusers lock shared catalogs. */
+/**
+ * Loads the superusers into the session's cache. To terminate a session, PostgreSQL looks up that session's
+ * role, and only superusers lock shared catalogs.
+ */
 export const CACHE_SUPERUSERS_QUERY = "SELECT count(pg_get_userbyid(oid)) FROM pg_roles WHERE rolsuper";
 
-/** A login also locks its database, as an object of this catalog. */
+/** The OID of `pg_database`. A login also locks its database, as an object of this catalog. */
 const PG_DATABASE = 1262;
 
 /**
- * `$1`: also the test write. A process that is still logging in has no database among the activities. Whoever queues for an exclusive lock
- * keeps others out, too: then a process is named that it waits for.
+ * Finds a catalog lock that a login or one of guacamole's sessions waits for, and a process that holds it. A
+ * process that is still logging in has no database in `pg_stat_get_activity`. A process that only queues for
+ * an exclusive lock blocks logins too. The query then names a process that the queued one waits for.
  *
- * `$2`: that process is ended if the catalog is shared, as those of a standby's login are, and its commit waits for a standby. The commit stands,
- * and its client gets no acknowledgement.
+ * If `$1` is true, the query also makes the test write.
+ *
+ * If `$2` is true, the holder is terminated, provided that the catalog is shared (like the catalogs that a
+ * standby's login reads) and that the holder's commit waits for a standby. The commit remains valid, and its
+ * client gets no acknowledgement.
  */
 export const LOCK_QUERY = `
   WITH locks AS MATERIALIZED (
@@ -56,14 +73,17 @@ export const LOCK_QUERY = `
     CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${OWN_NAME}', '')::text END AS written`;
 
 export interface LockRow {
-  /** Null: no login and no session of guacamole waits for a catalog. */
+  /** The OID of the awaited catalog. Null if no login and no session of guacamole waits for a catalog. */
   readonly relation: string | null;
-  /** Null: a prepared transaction. */
+  /** The process that holds the lock. Null if a prepared transaction holds it. */
   readonly holder: number | null;
   readonly is_ended: boolean | null;
 }
 
-/** Null: nothing of ours waits. `names`: of catalogs, by their ids. */
+/**
+ * Converts a row of `LOCK_QUERY`. Returns null if no login and no session of guacamole waits.
+ * @param names the names of the catalogs, by OID.
+ */
 export function lockWaitOf(
   { relation, holder }: Omit<LockRow, "is_ended">,
   names: Readonly<Record<string, string>>,
@@ -71,7 +91,10 @@ export function lockWaitOf(
   return relation === null ? null : { catalog: names[relation] ?? null, holderPid: holder };
 }
 
-/** The part of `LOOK_QUERY` that changes on a primary without a change of catalogs. No row on a standby. */
+/**
+ * The part of `LOOK_QUERY` that can change on a primary while the catalogs do not change. It takes no lock,
+ * and returns no row on a standby.
+ */
 export const LOCKED_LOOK_QUERY = `
   SELECT
     (SELECT timeline_id FROM pg_control_checkpoint()) AS checkpoint_timeline,
@@ -94,8 +117,9 @@ export type LockedLookRow = Pick<
 > & { readonly standbys: readonly (Omit<StandbyRow, "role"> & { readonly roleId: string })[] | null };
 
 /**
- * What only catalogs tell is as at the last whole look. A standby that has connected since must not be taken for a rival of its own name: no
- * commit would be acknowledged, not even the one that ends the lock.
+ * Completes a row of `LOCKED_LOOK_QUERY` with the catalog data of the last full probe. A standby that has
+ * connected since that probe needs its role filled in. Otherwise it would be taken for another client that
+ * uses the standby's name, and no commit would be acknowledged, not even the commit that releases the lock.
  */
 export function completeLook(
   row: LockedLookRow,
@@ -111,7 +135,7 @@ export function completeLook(
   return { ...last, ...row, standbys };
 }
 
-/** The server has given up a wait for a lock, so it works. */
+/** Checks for a `lock_timeout` error, which also shows that the server works. */
 export function isLockTimeout(error: unknown): boolean {
   return error instanceof postgres.PostgresError && error.code === "55P03";
 }

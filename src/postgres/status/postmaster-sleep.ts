@@ -1,26 +1,38 @@
 /**
- * Whether anybody has tried to log in. A postmaster sleeps until a client connects or a child ends, and the kernel counts each time that it
- * falls asleep. So while the count stands since a login that worked, nobody has been kept out.
+ * Detects, without a login, whether any client has tried to connect. A postmaster sleeps until a client
+ * connects or a child exits, and the kernel counts each time that it goes to sleep
+ * (`voluntary_ctxt_switches`). So while that count is unchanged since a successful login, no client has been
+ * refused.
  */
 import type { Clock } from "../../base/clock.ts";
 import { readProcess } from "../../system/own-processes.ts";
 
-/** By then the session of the member's own login has ended, and the postmaster has reaped it. */
+/** After this time, the session of the member's test login has exited, and the postmaster has reaped it. */
 const REAPED_MS = 100;
-/** Where in the kernel it waits for clients. Empty or `0`: the kernel does not tell. */
+/**
+ * Matches the kernel function (`wchan`) in which a postmaster waits for clients. The value is empty or `0` if
+ * the kernel does not show the function.
+ */
 const AWAITS_CLIENTS = /^0?$|select|poll/;
 
 export class PostmasterSleep {
   readonly #clock: Clock;
   #child: { readonly pid: number; readonly parent: number } | null = null;
-  /** Just after the last login. Null: it did not sleep then. */
+  /**
+   * The result of `sleepOf` just after the last test login. Null if the postmaster was not waiting for
+   * clients then.
+   */
   #known: string | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Also true where that cannot be seen. @param backendPid of any session. */
+  /**
+   * Checks whether the postmaster has woken since the last test login. Also returns true if that cannot be
+   * determined.
+   * @param backendPid the process of any session, whose parent is the postmaster.
+   */
   hasWoken(backendPid: number): boolean {
     if (this.#child?.pid !== backendPid || this.#child.parent === 0)
       this.#child = {
@@ -30,23 +42,27 @@ export class PostmasterSleep {
     return this.#known === null || this.#known !== sleepOf(this.#child.parent);
   }
 
-  /** A login has worked just now. */
+  /** Records the postmaster's sleep count after a test login that has just succeeded. */
   async noteLogin(): Promise<void> {
     await this.#clock.sleep(REAPED_MS);
     const pid = this.#child?.parent ?? 0;
-    // In this order: one that hangs by now must not pass for asleep.
+    // The count is read before `wchan`, so that a postmaster that has started to hang in between is not taken
+    // for asleep.
     const sleep = sleepOf(pid);
     this.#known = AWAITS_CLIENTS.test(read(pid, "wchan")) ? sleep : null;
   }
 }
 
-/** Names its present sleep. Null: it is in none. */
+/** Returns a text that identifies the present sleep of a process, or null if the process is not sleeping. */
 function sleepOf(pid: number): string | null {
   const count = /^State:\s+S.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(read(pid, "status"))?.[1];
   return count === undefined ? null : `${pid} ${count}`;
 }
 
-/** Empty: it cannot be read, as when this process has no descriptor left. That says nothing of the server, and a login will tell. */
+/**
+ * Reads a file under `/proc`. Returns an empty text if that fails, as when this process has no free file
+ * descriptor. Such a failure is no evidence about the server, and the next test login will show its state.
+ */
 function read(pid: number, file: "status" | "wchan"): string {
   try {
     return readProcess(pid, file) ?? "";

@@ -1,12 +1,15 @@
-/** Reads whether applications' sessions begin read-only (`cluster/status/read-only.ts`). */
+/** Reads whether the sessions of applications start read-only (`cluster/status/read-only.ts`). */
 import { READ_ONLY } from "../../cluster/status/read-only.ts";
 
 const OVERRIDES_MAX = 50;
 
-/** PostgreSQL accepts every prefix of its words for true. */
+/** Matches the beginning of a true value. PostgreSQL also accepts every prefix of "true" and "yes". */
 const ON = "(on|t|y|1)";
 
-/** A value that is given at login hides the server's own, so the session that asks has none. */
+/**
+ * Removes `default_transaction_read_only` from a session's login settings, because a value that is given at
+ * login would hide the server's value.
+ */
 export function withServersReadOnly(
   settings: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string>> {
@@ -14,8 +17,9 @@ export function withServersReadOnly(
 }
 
 /**
- * `ReadOnlyDefaults` as JSON, or null if there are none. Where the role or the database of this session has a value of its own, nothing
- * shows what the server runs with, and its files stand in.
+ * An SQL expression that gives `ReadOnlyDefaults` as JSON, or null if nothing makes sessions read-only. If
+ * this session's role or database has a separate setting, the server's value is hidden, and the configuration
+ * files are read instead.
  */
 export const READ_ONLY_DEFAULTS = `(
   WITH lines AS MATERIALIZED (

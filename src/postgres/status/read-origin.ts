@@ -1,14 +1,19 @@
-/** The choices of `initdb` that a server's data was made with, whoever ran it. */
+/** Reads the `initdb` options with which a server's data was created, no matter who ran `initdb`. */
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
 import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 
-/** People drop and remake the other databases of `initdb`. */
+/**
+ * The query reads `template0`, because users sometimes drop and recreate the other databases that `initdb`
+ * creates.
+ */
 const QUERY = `
   SELECT pg_encoding_to_char(encoding) AS encoding, datcollate AS locale, datlocprovider = 'c' AND datctype = datcollate AS "isWhole",
     (pg_size_bytes(current_setting('wal_segment_size')) / 1048576)::int AS "walSegmentMb"
   FROM pg_database WHERE datname = 'template0'`;
 
-/** Rejects if the server does not answer in time. */
+/**
+ * Returns the encoding, the locale and the WAL segment size. Rejects if the server does not answer in time.
+ */
 export async function readOrigin(
   server: SuperuserServer,
   home: SuperuserHome,

@@ -5,7 +5,10 @@ import { CONNECTIONS_QUERY } from "./refusals.ts";
 
 const SIZE_QUERY = "SELECT sum(pg_database_size(oid))::float8 AS bytes FROM pg_database";
 
-/** It uses sessions of its own, so a slow answer holds up no health check. Rejects if the server does not answer in time. */
+/**
+ * Reads the usage in separate sessions, so that a slow answer delays no health check. Rejects if the server
+ * does not answer in time.
+ */
 export async function readUsage(
   server: SuperuserServer,
   home: SuperuserHome,
@@ -14,7 +17,8 @@ export async function readUsage(
   const ask = queriesWithin(server, home, deadlineMs, { lock_timeout: "50" });
   const [row] = await ask<{ used: number; allowed: number }>(home.database, CONNECTIONS_QUERY);
   if (row === undefined) throw new Error("the server has not counted its connections");
-  // Millions of files take too long to measure. The size is unknown then, and the connections are still reported.
+  // Millions of files take too long to measure. The size is unknown then, and the connections are still
+  // reported.
   const [size] = await ask<{ bytes: number }>(home.database, SIZE_QUERY).catch(() => []);
   return { connections: row.used, maxConnections: row.allowed, sizeBytes: size?.bytes ?? null };
 }

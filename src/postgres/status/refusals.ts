@@ -1,5 +1,6 @@
 /**
- * Tells by its SQLSTATE whether an error at login concerns the role or database that was asked for, or every session.
+ * Determines from the SQLSTATE whether a login error concerns only the requested role or database, or every
+ * session.
  *
  * @see https://www.postgresql.org/docs/current/errcodes-appendix.html
  */
@@ -7,10 +8,16 @@ import postgres from "postgres";
 import type { Refusal, RefusalCause } from "../../cluster/status/refusal.ts";
 import { OWN_NAME } from "../own-session.ts";
 
-/** A file that may not be opened has the same SQLSTATE as a role without a privilege. These parts of PostgreSQL know only files. */
+/**
+ * PostgreSQL's source files that deal only with files, not with roles. A file that may not be opened gives
+ * the same SQLSTATE as a role without a privilege, so the error's source file has to distinguish them.
+ */
 const OF_FILES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
 
-/** Null: it is no answer of PostgreSQL, or it concerns this login only. */
+/**
+ * Converts a login error to a refusal that concerns every session. Returns null if the error does not come
+ * from PostgreSQL, or concerns only this login.
+ */
 export function refusalOf(error: unknown): Refusal | null {
   if (!(error instanceof postgres.PostgresError)) return null;
   const cause = causeOf(error);
@@ -18,7 +25,7 @@ export function refusalOf(error: unknown): Refusal | null {
 }
 
 function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
-  // The driver makes such errors, too, without a SQLSTATE.
+  // The driver also creates errors of this class, and those have no SQLSTATE.
   const errorClass = String(code).slice(0, 2);
   if (errorClass === "53") return "full";
   if (code === "57P03") return "stopping";
@@ -28,8 +35,9 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
 }
 
 /**
- * A postmaster that cannot fork says so without a SQLSTATE, and closes the connection before it has read from it. Only the closing reaches the
- * member. A server that crashes closes connections, too, but the supervisor reports its end.
+ * The errors that show that the postmaster cannot fork. It then sends an error without a SQLSTATE, and closes
+ * the connection before it has read from it. The member notices only the closing. A server that crashes also
+ * closes connections, but the supervisor reports that exit.
  */
 export const HUNG_UP: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 
@@ -38,7 +46,10 @@ export const NO_PROCESS: Refusal = {
   why: "it closes each new connection at once, as when it cannot fork for lack of memory or under a limit of processes",
 };
 
-/** The session that asks leaves in a moment. `reserved_connections` came with 16. */
+/**
+ * Counts the client connections, without the asking session, which closes in a moment. `reserved_connections`
+ * exists since PostgreSQL 16.
+ */
 export const CONNECTIONS_QUERY = `
   SELECT
     (SELECT count(*)::int FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()) AS used,
@@ -46,7 +57,10 @@ export const CONNECTIONS_QUERY = `
     current_setting('superuser_reserved_connections')::int
       + coalesce(current_setting('reserved_connections', true)::int, 0) AS reserved`;
 
-/** The superuser still gets in when applications are refused, so the sessions are counted. Null: there is room. */
+/**
+ * Checks whether applications can get no connection. The sessions have to be counted, because the superuser
+ * can still log in when applications are refused. Returns null if a connection is free.
+ */
 export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
   const [row] = await sql.unsafe<{ used: number; allowed: number; reserved: number }[]>(CONNECTIONS_QUERY);
   if (row === undefined || row.used < row.allowed - row.reserved) return null;
@@ -54,7 +68,10 @@ export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
   return { cause: "full", why };
 }
 
-/** A smart shutdown waits for all sessions. guacamole's own stay while there are others, to see the server, and then end. */
+/**
+ * Terminates guacamole's sessions once no other sessions remain, because a smart shutdown waits for all
+ * sessions. Until then they stay open to observe the server.
+ */
 export const LEAVE_LAST_QUERY = `
   WITH sessions AS MATERIALIZED (
     SELECT pid, application_name = '${OWN_NAME}' AND client_addr IS NULL AS is_own

@@ -1,5 +1,6 @@
 /**
- * Whether a standby will admit sessions at a position. Otherwise PostgreSQL does not pause at a recovery target there, but promotes itself.
+ * Predicts from the WAL whether a standby will accept sessions (hot standby) when its replay reaches a given
+ * LSN. If it does not, PostgreSQL does not pause at a recovery target there, but promotes itself.
  *
  * @see ProcArrayApplyRecoveryInfo in procarray.c, and recoveryPausesHere in xlogrecovery.c
  */
@@ -11,9 +12,11 @@ import { readChain } from "./replay-end.ts";
 import { INFO_AT, MANAGER_AT } from "./wal-records.ts";
 
 /**
- * It admits none while it has known only of transactions with more than 64 subtransactions since its start. Mostly the first records decide.
+ * Checks whether a standby that starts at `redoLsn` accepts sessions by `endLsn`. It accepts none while every
+ * running-transactions record since its start is overflowed (a transaction has more than 64 subtransactions),
+ * and a transaction from the first such record may still be open. Usually the first records decide.
  *
- * @param endLsn the first record that is not replayed.
+ * @param endLsn the LSN of the first record that is not replayed.
  */
 export async function admitsSessions({ pages, major, redoLsn }: WalSource, endLsn: Lsn): Promise<boolean> {
   let awaitedXid: number | null = null;

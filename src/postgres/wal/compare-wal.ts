@@ -1,11 +1,12 @@
+/** Compares two copies of a WAL file, such as the one in `pg_wal` and the one in the archive. */
 import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs";
 import { hasPageAt, parseWalSegment, type WalForm } from "./wal-segments.ts";
 
 /**
- * Whether two files hold the same WAL. A page that was never written may hold anything: files are used again, and the rest of a segment that
- * was ended early is never read.
+ * Checks whether two files hold the same WAL. Pages that were never written are ignored, because they may
+ * hold anything: PostgreSQL recycles segments, and never reads the rest of a segment after a WAL switch.
  *
- * @param name of a segment, or of a timeline's history.
+ * @param name the file name of a segment, or of a timeline history file.
  */
 export function compareWalFiles(one: string, other: string, name: string, form: WalForm): boolean {
   const segment = parseWalSegment(name, form.segmentBytes);
@@ -23,7 +24,10 @@ export function compareWalFiles(one: string, other: string, name: string, form: 
   }
 }
 
-/** Whether `part` has nothing that `whole` lacks: a copy that ends early, or in zeros where a power cut has taken its last blocks. */
+/**
+ * Checks whether the first file is a truncated copy of the second: it may end early, or end in zeros where a
+ * power cut has lost its last blocks. An identical copy passes too.
+ */
 export function isBeginningOf(part: string, whole: string): boolean {
   const files = [openSync(part, "r"), openSync(whole, "r")] as const;
   try {

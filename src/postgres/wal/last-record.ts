@@ -7,8 +7,9 @@ import type { WalForm } from "./wal-segments.ts";
 const XLOG_CHECKPOINT_SHUTDOWN = 0x00;
 
 /**
- * Whether the record that ends exactly at this position is the checkpoint of a shutdown. Such a record is short, so it begins on the last
- * page or on the one before. False also where the files do not show it, or a checksum is wrong.
+ * Checks whether the record that ends exactly at `end` is a shutdown checkpoint. A shutdown checkpoint is
+ * short, so it begins on the last page or on the page before. Also returns false if the files lack the
+ * record, or if a checksum is wrong.
  */
 export async function endsWithShutdown(walDirectory: string, end: Position, form: WalForm): Promise<boolean> {
   await using pages = new RecoveryPages(walDirectory, { timeline: end.timeline, ancestors: [] }, form);

@@ -1,6 +1,7 @@
 /**
- * Finds the segments that PostgreSQL holds only because of `wal_keep_size`. A checkpoint removes the same files, but it may stall, it needs room
- * on the disk, and a standby can make one only after its primary has.
+ * Finds the WAL segments that PostgreSQL retains only because of `wal_keep_size`. A checkpoint would remove
+ * the same files, but a checkpoint may stall and needs free disk space, and a standby can create a
+ * restartpoint only after a checkpoint of its primary.
  *
  * @see `KeepLogSeg` and `RemoveOldXlogFiles` in PostgreSQL's source
  */
@@ -16,14 +17,18 @@ import type { WalSegment } from "./wal-segments.ts";
 
 /** The offset of `restart_lsn` in `ReplicationSlotOnDisk`. */
 const RESTART_LSN_AT = 96;
-/** A WAL summary is named by its timeline, its first position and its last one. */
+/**
+ * The file name of a WAL summary consists of its timeline, its start LSN and its end LSN. The group captures
+ * the end LSN.
+ */
 const SUMMARY = /^[0-9A-F]{24}([0-9A-F]{16})\.summary$/;
 
 /**
- * The segments that end before `beforeLsn`, and that no recovery, replication slot or WAL summarizer needs, oldest first. The caller checks that
- * the archive has them.
+ * Returns the segments that end before `beforeLsn`, and that no recovery, replication slot or WAL summarizer
+ * needs, oldest first. The caller checks that the archive has them.
  *
- * @throws if the state of a slot cannot be read, or if the WAL has an unknown format, so that this state may have one too.
+ * @throws if a slot's state file cannot be read, or if the WAL has an unknown format, because the state files
+ * may then have an unknown format too.
  */
 export function oldSegments(
   dataDirectory: string,
@@ -46,7 +51,11 @@ export function oldSegments(
   return old;
 }
 
-/** A checkpoint saves every slot before it updates the control file, and a slot that is newer than that begins at or after the redo point. */
+/**
+ * Reads each replication slot's `restart_lsn` from its state file. The files are recent enough: a checkpoint
+ * saves every slot before it updates the control file, and a slot that was created later begins at or after
+ * the redo LSN.
+ */
 function slotPositions(dataDirectory: string): readonly number[] {
   const directory = join(dataDirectory, "pg_replslot");
   return readdirSync(directory).flatMap((name) => {
@@ -54,12 +63,15 @@ function slotPositions(dataDirectory: string): readonly number[] {
     if (state === null || name.endsWith(".tmp")) return [];
     const lsn =
       endianness() === "LE" ? state.readBigUInt64LE(RESTART_LSN_AT) : state.readBigUInt64BE(RESTART_LSN_AT);
-    // A slot that is invalidated, or was never used, has no position.
+    // A slot that is invalidated, or was never used, has no `restart_lsn`.
     return lsn === 0n ? [] : [Number(lsn)];
   });
 }
 
-/** With `summarize_wal` the summarizer goes on where its last summary ends. */
+/**
+ * Returns the LSN at which the last WAL summary ends, or infinity if there is no summary. With
+ * `summarize_wal`, the summarizer resumes at that LSN.
+ */
 function summarizedUntil(walDirectory: string): number {
   const names = unlessMissingSync(() => readdirSync(join(walDirectory, "summaries"))) ?? [];
   const last = names

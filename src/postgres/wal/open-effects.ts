@@ -1,63 +1,94 @@
-/** What transactions have done that shows although they have not committed, by the records that a recovery replays. Pure. */
+/**
+ * Tracks the effects of uncommitted transactions that are visible when a recovery stops. For example, `DROP
+ * DATABASE` removes its files before its commit, so a recovery that stops just before the commit has already
+ * lost the database.
+ *
+ * The caller passes in the WAL records that the recovery replays, and then some of the records after them.
+ * This file does no I/O.
+ */
 import type { Lsn } from "../../base/lsn.ts";
 import type { Meaning } from "./record-meaning.ts";
 
+/** Something that a transaction has done, and that is visible although the transaction has not committed. */
 export interface Effect {
   /**
-   * - `mark`: `DROP DATABASE` has made its database invalid.
-   * - `removal`: the files of a database or of a tablespace are gone.
-   * - `lock`: nobody reads that table on a standby.
-   * - `other`: it takes nothing away, as the files of a database that is being moved, or a transaction that is prepared after the target.
+   * What the transaction has done:
+   * - `mark`: `DROP DATABASE` has marked its database as invalid.
+   * - `removal`: the files of a database or of a tablespace are removed.
+   * - `lock`: a table is locked exclusively, so nobody can read it on a standby.
+   * - `other`: something that destroys nothing, such as copying the files of a database that is being moved,
+   *   or preparing a transaction after the recovery target.
    */
   readonly kind: "mark" | "removal" | "lock" | "other";
   readonly xid: number;
-  /** Of its record. */
+  /** The LSN of the WAL record that has the effect. */
   readonly lsn: Lsn;
-  /** No commit follows it, and nothing that is prepared by the target. So a recovery that stops before it lacks none. */
+  /**
+   * True if no replayed commit follows the effect, and no transaction is prepared between the effect and the
+   * target. A recovery that stops before the effect then loses no commit.
+   */
   readonly isAfterLastCommit: boolean;
-  /** The latest time at which a recovery ends without it. Null: the WAL shows none. */
+  /**
+   * The latest target time at which a recovery stops before the effect. Null if the WAL shows no such time.
+   */
   readonly avoidedAtMs: number | null;
 }
 
 type Noted = Pick<Effect, "kind" | "xid" | "lsn"> & { readonly next: NextEnd };
 
-/** Shared by all that is noted between two records that end or prepare a transaction. */
+/**
+ * The time of the next record that commits, aborts or prepares a transaction, or null until that record is
+ * read. All effects between two such records share one object.
+ */
 interface NextEnd {
   atUs: number | null;
 }
 
-/** Transaction ids go round. */
+/** Checks whether one transaction ID is older than another, allowing for wraparound. */
 export function precedes(one: number, other: number): boolean {
   return ((one - other) | 0) < 0;
 }
 
+/** Collects the effects of the transactions that are still open, from WAL records in their order. */
 export class OpenEffects {
   readonly #targetUs: number;
   readonly #reachBytes: number;
   readonly #byXid = new Map<number, Noted[]>();
-  /** Each lock is written again every few seconds. The first time counts. */
+  /**
+   * The transaction that holds the exclusive lock on each table. PostgreSQL logs every held lock again every
+   * few seconds, and only the first record becomes an effect.
+   */
   readonly #holders = new Map<string, number>();
-  /** Such a repetition may follow the commit. */
+  /**
+   * The transactions with effects that have committed or aborted. A repeated lock record may follow the
+   * commit, and must be ignored.
+   */
   readonly #released = new Set<number>();
-  /** Rows of `pg_database` that were overwritten lately, and not deleted. */
+  /** The rows of `pg_database` that were recently overwritten in place, and have not been deleted. */
   readonly #overwritten = new Map<string, Noted>();
   #next: NextEnd = { atUs: null };
   #lastCommitLsn = 0;
   #firstNewXid: number | null = null;
   #isComplete = false;
 
-  /** @param reachBytes the deletion of a row follows its mark within so much WAL. */
+  /**
+   * @param reachBytes the most WAL that lies between the record with which `DROP DATABASE` invalidates a
+   * `pg_database` row and the record that deletes the row.
+   */
   constructor(targetUs: number, reachBytes: number) {
     this.#targetUs = targetUs;
     this.#reachBytes = reachBytes;
   }
 
-  /** Every open transaction began after the first record. */
+  /**
+   * True if every transaction that is still open began after the first record that was read, so that no
+   * effect is missing.
+   */
   get isComplete(): boolean {
     return this.#isComplete;
   }
 
-  /** The oldest first. */
+  /** The effects of the open transactions, oldest first. */
   get all(): readonly Effect[] {
     return [...[...this.#byXid.values()].flat(), ...this.#overwritten.values()]
       .sort((one, other) => one.lsn - other.lsn)
@@ -68,7 +99,7 @@ export class OpenEffects {
       }));
   }
 
-  /** A record that is replayed. */
+  /** Adds a record that the recovery replays. */
   note(meaning: Meaning, lsn: Lsn): void {
     const next = this.#next;
     this.noteLater(meaning, lsn);
@@ -93,7 +124,8 @@ export class OpenEffects {
         break;
       case "prepare":
         if (meaning.atUs > this.#targetUs) this.#add({ kind: "other", xid: meaning.xid, lsn, next });
-        // Its coordinator may have committed it elsewhere.
+        // A prepared transaction is treated like a commit, because its coordinator may have committed it on
+        // other servers.
         else this.#lastCommitLsn = lsn;
         break;
       case "removal":
@@ -105,7 +137,11 @@ export class OpenEffects {
     }
   }
 
-  /** A record after the end of the recovery may tell what an earlier one was. @returns whether a further one may. */
+  /**
+   * Uses a record to complete earlier effects, which also works for a record after the end of the recovery. A
+   * commit gives their time, and the deletion of a row shows that `DROP DATABASE` had overwritten the row.
+   * @returns whether a further record may still complete an effect.
+   */
   noteLater(meaning: Meaning, lsn: Lsn): boolean {
     if ("atUs" in meaning) {
       this.#next.atUs = meaning.atUs;
@@ -125,7 +161,10 @@ export class OpenEffects {
     else others.push(effect);
   }
 
-  /** A transaction that a crash has ended has no record of that. */
+  /**
+   * Handles a running-transactions record, and forgets the transactions before `oldestXid`. A transaction
+   * that was aborted by a crash has no abort record.
+   */
   #noteRunning(oldestXid: number, nextXid: number): void {
     for (const xids of [this.#byXid, this.#released])
       for (const xid of xids.keys()) if (precedes(xid, oldestXid)) xids.delete(xid);

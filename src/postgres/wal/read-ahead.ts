@@ -1,6 +1,10 @@
 /**
- * Reads the WAL around the end of a recovery (`roadmap/0020-restores.md`). PostgreSQL ends one to a time before the first later commit, and
- * has replayed by then what that transaction and others have done.
+ * Reads the WAL around the point where a recovery will stop, to find out what uncommitted transactions have
+ * done by then (`roadmap/0020-restores.md`).
+ *
+ * PostgreSQL stops a recovery to a time just before the first commit or abort that is later than that time.
+ * By then it has replayed the changes of that transaction and of all other open ones, and some of them, such
+ * as the removal of a database's files, need no commit to be visible.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { type Effect, OpenEffects } from "./open-effects.ts";
@@ -8,35 +12,48 @@ import { meaningOf } from "./record-meaning.ts";
 import type { RecoveryPages } from "./recovery-pages.ts";
 import { firstRecordFrom, readChain } from "./replay-end.ts";
 
+/** The WAL that a recovery replays. */
 export interface WalSource {
   readonly pages: RecoveryPages;
   readonly major: number;
-  /** Where the recovery begins: the start of a record. */
+  /** The LSN of the record at which the recovery begins. */
   readonly redoLsn: Lsn;
 }
 
+/** Where a recovery will stop, and what open transactions have done by then. */
 export interface WalAhead {
-  /** Of the transactions that are open at the end, the oldest first. */
+  /** The effects of the transactions that are open when the recovery stops, oldest first. */
   readonly effects: readonly Effect[];
-  /** Where the recovery ends. */
+  /** The LSN at which the recovery stops. */
   readonly endLsn: Lsn;
-  /** False: the WAL ends first. */
+  /** False if the WAL ends before the recovery target. */
   readonly isReached: boolean;
-  /** The time of the commit before which it ends. Null: it ends elsewhere. */
+  /**
+   * The time of the commit or abort before which the recovery stops. Null if it stops at any other record, or
+   * at the end of the WAL.
+   */
   readonly nextCommitMs: number | null;
 }
 
-/** Microseconds since 1970, or the position of the first record that is not replayed. */
+/**
+ * A recovery target: a time in microseconds since 1970, or the LSN of the first record that is not replayed.
+ */
 export type RecoveryEnd = { readonly atUs: number } | { readonly lsn: Lsn };
 
-/** A switch of segments may come between two records of one statement. */
+/**
+ * How many segments are read beyond a record to find a related one. A WAL switch may come between two records
+ * of one statement.
+ */
 const REACH_SEGMENTS = 2;
+/** Each attempt reads this factor more segments than the attempt before. */
 const WIDENING = 4;
 
 /**
- * It reads a few segments, however many the recovery replays.
+ * Finds where a recovery stops, and the effects of the transactions that are open there. It reads only the
+ * last segments before that point, however many the recovery replays.
  *
- * @param reach `last-commit`: effects before that commit may be left out. `all`: it goes back to the start of the oldest open transaction.
+ * @param reach with `last-commit`, effects before the last replayed commit may be missing. With `all`,
+ * reading goes back to the start of the oldest open transaction.
  */
 export async function readAhead(
   source: WalSource,
@@ -84,14 +101,18 @@ async function readFrom(
   };
 }
 
-/** The number of a late segment whose first commit is not after this time, or of the first segment. Steps double, and then halve. */
+/**
+ * Searches for a segment shortly before a time. Returns the number of a late segment whose first commit is
+ * not after `atUs`, or else the number of the recovery's first segment. The search doubles its step until it
+ * passes that time, and then bisects.
+ */
 export async function segmentBefore(source: WalSource, atUs: number): Promise<number> {
   let early = Math.floor(source.redoLsn / source.pages.form.segmentBytes);
   let late = Infinity;
   for (let step = 1; early + 1 < late; step *= 2) {
     const tried = late === Infinity ? early + step : Math.floor((early + late) / 2);
     let [segment, firstUs] = [tried, await firstCommitUs(source, tried)];
-    // A bulk load fills many segments without a commit.
+    // A bulk load fills many segments without a commit, so later segments are checked too.
     for (let further = 1; firstUs === null && tried + further < late; further *= 2) {
       segment = tried + further;
       firstUs = await firstCommitUs(source, segment);
@@ -102,7 +123,10 @@ export async function segmentBefore(source: WalSource, atUs: number): Promise<nu
   return early;
 }
 
-/** Null: no transaction ends in this segment. Infinity: the WAL has ended. */
+/**
+ * Returns the time of the first commit or abort in a segment. Returns null if the segment has none, and
+ * infinity if the WAL ends first.
+ */
 async function firstCommitUs({ pages, major }: WalSource, segment: number): Promise<number | null> {
   const { segmentBytes } = pages.form;
   const from = await firstRecordFrom(pages, segment * segmentBytes);

@@ -1,5 +1,6 @@
 /**
- * What a WAL record means for transactions, and for objects that are dropped. The layouts are those of PostgreSQL 15 to 19 (`wal-format.ts`).
+ * Decodes the WAL records that matter for transactions and for dropped objects. The record layouts are those
+ * of PostgreSQL 15 to 19 (`wal-format.ts`).
  *
  * @see xlogrecord.h, xact.h, standbydefs.h, heapam_xlog.h, dbcommands_xlog.h and tablespace.h
  */
@@ -7,34 +8,43 @@ import { IS_LITTLE } from "./recovery-pages.ts";
 import type { WalRecord } from "./replay-end.ts";
 import { INFO_AT, MANAGER_AT, RECORD_HEADER_BYTES } from "./wal-records.ts";
 
-/** Times are microseconds since 1970. */
+/** The decoded content of a WAL record. Times are microseconds since 1970. */
 export type Meaning =
-  /** A transaction ends, with its subtransactions. A recovery to a time stops only before such a record. */
+  /**
+   * A transaction commits or aborts, with its subtransactions. A recovery to a time stops only before a
+   * record of these two kinds.
+   */
   | { readonly kind: "commit" | "abort"; readonly atUs: number; readonly xids: readonly number[] }
   | { readonly kind: "prepare"; readonly atUs: number; readonly xid: number }
-  /** Exclusive locks that were just taken, or all that are held. */
+  /** Exclusive locks: either newly acquired ones, or the periodic list of all that are held. */
   | { readonly kind: "locks"; readonly locks: readonly { readonly xid: number; readonly table: string }[] }
-  /** `isOverflowed`: it lacks subtransactions. */
+  /** A running-transactions record. `isOverflowed` means that its list of subtransactions is incomplete. */
   | {
       readonly kind: "running";
       readonly isOverflowed: boolean;
       readonly oldestXid: number;
       readonly nextXid: number;
     }
-  /** A row of a shared catalog. Only those of `pg_database` are overwritten: by `DROP DATABASE`, which deletes the row next, or by `VACUUM`. */
+  /**
+   * A row of a shared catalog is overwritten in place, or deleted. Only rows of `pg_database` are
+   * overwritten: by `DROP DATABASE`, which deletes the row next, or by `VACUUM`.
+   */
   | { readonly kind: "overwrite" | "delete"; readonly row: string; readonly xid: number }
-  /** The files of a database or of a tablespace are removed, or those of a database are copied. */
+  /**
+   * `removal`: the files of a database or of a tablespace are removed. `copy`: the files of a database are
+   * copied.
+   */
   | { readonly kind: "removal" | "copy"; readonly xid: number };
 
-/** Resource managers (rmgrlist.h). */
+/** The IDs of PostgreSQL's resource managers (rmgrlist.h). */
 const [XACT, DATABASE, TABLESPACE, STANDBY, HEAP] = [1, 4, 5, 8, 10];
 const OPERATION = 0x70;
 const XID_AT = 4;
 const GLOBAL_TABLESPACE = 1664;
-/** PostgreSQL counts from the year 2000. */
+/** PostgreSQL's timestamps begin at the year 2000. This is that moment in microseconds since 1970. */
 const EPOCH_US = 946_684_800_000_000;
 
-/** Null: nothing of that kind. */
+/** Decodes a record. Returns null if the record is of none of the kinds in `Meaning`. */
 export function meaningOf(record: WalRecord, major: number): Meaning | null {
   const { header } = record;
   const [manager, info] = [header[MANAGER_AT], header[INFO_AT] ?? 0];
@@ -53,7 +63,8 @@ export function meaningOf(record: WalRecord, major: number): Meaning | null {
 
 function ofTransaction(body: Body, info: number, xid: number, major: number): Meaning | null {
   const operation = info & OPERATION;
-  // Commit, prepare, abort, commit prepared, abort prepared. The higher ones end nothing.
+  // The operations up to 0x40 are commit, prepare, abort, commit prepared and abort prepared. Higher ones
+  // finish no transaction.
   if (operation > 0x40) return null;
   body.goToMainData();
   if (operation === 0x10) return { kind: "prepare", xid, atUs: body.skip(16).time() };
@@ -61,7 +72,8 @@ function ofTransaction(body: Body, info: number, xid: number, major: number): Me
   const has = info & 0x80 ? body.word() : 0;
   if (has & 0x001) body.skip(8);
   const subXids = has & 0x002 ? Array.from({ length: body.word() }, () => body.word()) : [];
-  // Files, statistics and invalidations stand before the id of a prepared transaction.
+  // The lists of dropped files, dropped statistics and invalidation messages precede the ID of a prepared
+  // transaction.
   if (has & 0x004) body.skip(body.word() * 12);
   if (has & 0x100) body.skip(body.word() * (major < 18 ? 12 : 16));
   if (has & 0x008) body.skip(body.word() * 16);
@@ -93,7 +105,7 @@ interface Page {
   readonly block: number;
 }
 
-/** Reads a record from the end of its header on. */
+/** A cursor that reads a record's bytes, starting after the record header. */
 class Body {
   readonly #view: DataView;
   #at = RECORD_HEADER_BYTES;
@@ -103,28 +115,34 @@ class Body {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** For a record that has main data. @returns the first page that it changes. */
+  /**
+   * Moves the cursor to the record's main data, which must exist.
+   * @returns the first page that the record changes, or null if it changes none.
+   */
   goToMainData(): Page | null {
     let first: Page | null = null;
     for (;;) {
       const id = this.byte();
       if (id >= 254) {
-        // The main data comes last.
+        // The main data is the last part of the record.
         this.#at = this.#view.byteLength - (id === 255 ? this.byte() : this.word());
         return first;
       }
-      // A replication origin, or the id of the top transaction.
+      // Block ID 253 is followed by a replication origin, and 252 by the ID of the top-level transaction.
       if (id >= 252) this.skip(id === 253 ? 2 : 4);
       else first = [first, this.#page()].find((page) => page !== null) ?? null;
     }
   }
 
-  /** Null: it is of the same file as the one before. */
+  /**
+   * Reads a block reference. Returns null if it refers to the same relation file as the previous reference
+   * (`BKPBLOCK_SAME_REL`).
+   */
   #page(): Page | null {
     const flags = this.byte();
     this.skip(2);
     const image = flags & 0x10 ? this.skip(4).byte() : 0;
-    // A compressed image with a hole says how long that is.
+    // A compressed page image with a hole has an extra field for the hole's length.
     if (image & 0x01 && image & 0x1c) this.skip(2);
     if ((flags & 0x80) === 0)
       return { tablespace: this.word(), file: this.skip(4).word(), block: this.word() };

@@ -1,4 +1,6 @@
-/** The pages of the WAL, from the files in which a recovery looks for them (`XLogFileReadAnyTLI` in xlogrecovery.c). */
+/**
+ * Reads WAL pages from the same files that a recovery would choose (`XLogFileReadAnyTLI` in xlogrecovery.c).
+ */
 import { type FileHandle, open } from "node:fs/promises";
 import { endianness } from "node:os";
 import { join } from "node:path";
@@ -11,19 +13,26 @@ import { segmentName, type WalForm } from "./wal-segments.ts";
 /** The WAL has the byte order of the machine. */
 export const IS_LITTLE = endianness() === "LE";
 
-/** Of `XLogPageHeaderData`: the page's own position. A recycled segment keeps its old pages until they are overwritten. */
+/**
+ * The offset of `xlp_pageaddr`, the page's LSN, in `XLogPageHeaderData`. A recycled segment keeps its old
+ * pages, with their old LSNs, until they are overwritten.
+ */
 const ADDRESS_AT = 8;
 const PAGES_PER_READ = 32;
 
-/** A timeline, and those that it grew out of. */
+/** A timeline and its ancestor timelines. */
 export interface History {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
 }
 
-/** A directory of WAL, or a function that brings a file and says where it is. Null: there is none. */
+/**
+ * A WAL directory, or a function that fetches a file by name and returns its path. The function returns null
+ * if the file does not exist.
+ */
 type WalFiles = string | ((name: string) => Promise<string | null>);
 
+/** Reads WAL pages by their LSN. It keeps one segment open, and caches the pages of the last read. */
 export class RecoveryPages {
   readonly form: WalForm;
   readonly #files: WalFiles;
@@ -37,7 +46,10 @@ export class RecoveryPages {
     this.form = form;
   }
 
-  /** The page that begins at `lsn`. Null: it was not written. @throws errors of the file system. */
+  /**
+   * Returns the page that begins at `lsn`, or null if that page has not been written.
+   * @throws errors of the file system.
+   */
   async at(lsn: number): Promise<DataView | null> {
     const { pageBytes, segmentBytes } = this.form;
     const windowBytes = Math.min(PAGES_PER_READ * pageBytes, segmentBytes);
@@ -53,7 +65,7 @@ export class RecoveryPages {
     return page.getBigUint64(ADDRESS_AT, IS_LITTLE) === BigInt(lsn) ? page : null;
   }
 
-  /** Brings the segment with this position to the disk. */
+  /** Flushes the segment that contains `lsn` to disk. */
   async sync(lsn: number): Promise<void> {
     await (await this.#fileWith(lsn))?.datasync();
   }
@@ -76,7 +88,10 @@ export class RecoveryPages {
     return this.#segment.file;
   }
 
-  /** The file of the newest timeline that has one, of those that began in this segment or before. */
+  /**
+   * Opens a segment's file. Among the timelines that began in this segment or before, the newest one that has
+   * a file is chosen.
+   */
   async #open(startLsn: Lsn): Promise<FileHandle | null> {
     const { segmentBytes } = this.form;
     const { timeline, ancestors } = this.#history;
@@ -84,7 +99,8 @@ export class RecoveryPages {
       (_, index) => (ancestors[index - 1]?.endLsn ?? 0) < startLsn + segmentBytes,
     );
     const files = this.#files;
-    // An archive may get the newest one later, and its parent's goes on beyond the fork.
+    // In an archive, only the newest timeline is accepted. Its file may arrive later, and the parent
+    // timeline's file continues beyond the switch point with other WAL.
     for (const each of typeof files === "string" ? begun.toReversed() : begun.slice(-1)) {
       const name = segmentName(each, startLsn, segmentBytes);
       const path = typeof files === "string" ? join(files, name) : await files(name);

@@ -1,7 +1,10 @@
 /**
- * Where a recovery ends: after the last record of an unbroken chain. Each record is tested as PostgreSQL tests it, by the addresses of its
- * pages, by its link to the record before, and by its checksum. So a torn record, and whatever a recycled segment has after the end, does
- * not count.
+ * Reads WAL records without a server, and finds the LSN at which a recovery would end: after the last record
+ * of an unbroken chain.
+ *
+ * Each record is validated as PostgreSQL validates it: by the addresses of its pages, by its link to the
+ * previous record (`xl_prev`), and by its checksum. So a torn record is never taken for WAL, and neither is
+ * the old content of a recycled segment.
  *
  * @see `XLogDecodeNextRecord` in xlogreader.c
  */
@@ -18,21 +21,30 @@ import {
   XLOG_SWITCH,
 } from "./wal-records.ts";
 
-/** Of `XLogPageHeaderData`: its flags. The page continues a record; or it stands where a crash has cut one off. */
+/**
+ * The offset of the flags in `XLogPageHeaderData`, and two of the flags. The first says that the page
+ * continues a record. The second says that the page was written in place of the rest of a record that a crash
+ * has cut off.
+ */
 const FLAGS_AT = 2;
 const CONTINUES = 0x0001;
 const OVERWRITES = 0x0008;
-/** Of `XLogRecord`: the checksum covers the data, and then the header up to here. */
+/**
+ * The offset of the checksum in `XLogRecord`. The checksum covers the record's data, and then the header up
+ * to this offset.
+ */
 const CHECKSUM_AT = 20;
 
 /**
+ * Returns the LSN at which a recovery of this WAL would end.
  * @param redoLsn the start of a record that the recovery replays, or has replayed.
- * @param knownLsn the server has all WAL before this position, so that reading begins shortly before it.
- * @returns null if the files have no whole record there.
+ * @param knownLsn the server has all WAL before this LSN, so reading can begin shortly before it.
+ * @returns null if the files have no complete record there.
  */
 export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: Lsn): Promise<Lsn | null> {
   const { pageBytes } = pages.form;
-  // The record at `knownLsn` may be torn, and a switch of segments leaves pages without any.
+  // The record at `knownLsn` may be torn, and a WAL switch leaves pages without records. So the search goes
+  // back page by page.
   for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) continue;
@@ -43,7 +55,10 @@ export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: 
   return readChain(pages, redoLsn);
 }
 
-/** Where the first record begins, from the start of this page on. Null: the WAL ends before. */
+/**
+ * Returns the LSN of the first record that begins on the page at `fromLsn`, or on a later page. Returns null
+ * if the WAL ends first.
+ */
 export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Promise<Lsn | null> {
   for (let pageLsn = fromLsn; ; pageLsn += pages.form.pageBytes) {
     const page = await pages.at(pageLsn);
@@ -53,7 +68,10 @@ export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Pr
   }
 }
 
-/** Where the first record begins on the last page before `pageLsn` on which one begins. Null: the files do not reach back so far. */
+/**
+ * Finds the last page before `pageLsn` on which a record begins, and returns the LSN of that page's first
+ * record. Returns null if the files do not reach back so far.
+ */
 export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promise<Lsn | null> {
   const { pageBytes } = pages.form;
   for (let earlierLsn = pageLsn - pageBytes; earlierLsn >= 0; earlierLsn -= pageBytes) {
@@ -65,14 +83,21 @@ export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promi
   return null;
 }
 
-/** Beyond the page, if a record of an earlier one fills it. */
+/**
+ * Returns the LSN after a page's header and after the rest of a record from an earlier page. The LSN lies
+ * beyond the page if that record fills the page.
+ */
 function afterContinued(page: DataView, pageLsn: number, { form }: RecoveryPages): number {
   const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;
   const offset = pageLsn % form.segmentBytes;
   return pageLsn - offset + afterPageHeader(offset, form) + aligned(continued);
 }
 
-/** @param goesOn gets each whole record. @returns the end of the last one. Null: there is none. */
+/**
+ * Reads consecutive records until one is invalid, or until the callback returns false.
+ * @param goesOn is called with each complete record.
+ * @returns the end LSN of the last record that was read, or null if there is none.
+ */
 export async function readChain(
   pages: RecoveryPages,
   from: number,
@@ -91,14 +116,18 @@ export async function readChain(
 
 export interface WalRecord {
   readonly header: Buffer;
-  /** All its bytes, page by page. */
+  /** All bytes of the record, in one part for each page that it lies on. */
   readonly parts: readonly Uint8Array[];
   readonly start: Lsn;
-  /** Where the next record may begin. PostgreSQL reports this as replayed. */
+  /** The LSN at which the next record may begin. PostgreSQL reports this LSN as replayed. */
   readonly end: number;
 }
 
-/** @returns null if it is not whole; a position if a crash has cut it off, and the chain goes on there. */
+/**
+ * Reads and validates one record.
+ * @returns null if the record is incomplete or invalid. If a crash has cut the record off and PostgreSQL has
+ * overwritten its rest, the result is the LSN at which the chain continues.
+ */
 async function readRecord(
   pages: RecoveryPages,
   lsn: number,
@@ -145,7 +174,7 @@ function isSound(header: Buffer, ofData: number, before: WalRecord | null): bool
   return isLinked && crc32c(view, 0, CHECKSUM_AT, ofData) === view.getUint32(CHECKSUM_AT, IS_LITTLE);
 }
 
-/** Whether this page continues a record of which `leftBytes` are still to come. */
+/** Checks whether a page continues a record of which exactly `leftBytes` remain. */
 export function continues(page: DataView, leftBytes: number): boolean {
   return (flagsOf(page) & CONTINUES) !== 0 && page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) === leftBytes;
 }

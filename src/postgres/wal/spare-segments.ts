@@ -1,9 +1,11 @@
 /**
- * Takes recycled segments out of PostgreSQL's way. At a change of timeline it removes those of the old timeline, each with two syncs
- * (`RemoveNonParentXlogFiles`), and a promotion waits for that. A rename takes a hundredth of the time.
+ * Moves unused recycled ("spare") segments aside, so that a promotion is faster. At a timeline switch
+ * PostgreSQL removes the old timeline's spare segments, each with two syncs (`RemoveNonParentXlogFiles`), and
+ * the promotion waits for that. A rename takes a hundredth of the time.
  *
- * Nothing is synced: after a power cut a file has one of the two names, and holds no WAL under either. A file is deleted only after its own
- * pages have shown that, so no mistake in choosing the files can destroy WAL (F21).
+ * The renames are not synced: after a power cut a file has one of its two names, and holds no WAL under
+ * either. A file is deleted only after its pages have shown that it holds no WAL, so no mistake in choosing
+ * the files can destroy WAL (invariant F21 in `roadmap/0002-failover.md`).
  */
 import { existsSync, linkSync, readdirSync, renameSync } from "node:fs";
 import { unlink } from "node:fs/promises";
@@ -13,21 +15,30 @@ import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { isUnwritten } from "./wal-pages.ts";
 import { parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
 
-/** `pg_rewind` copies no file of such a name. It stays in its directory, since renames between directories wait for each other. */
+/**
+ * The prefix of a segment that was moved aside. `pg_rewind` skips files with this prefix. The file stays in
+ * its directory, because renames between directories block each other.
+ */
 export const ASIDE = "pgsql_tmp_spare.";
 
-/** Nobody may write WAL meanwhile. @param spare as `sortWal` finds them. */
+/**
+ * Renames the spare segments. No process may write WAL meanwhile.
+ * @param spare the segments that `sortWal` classifies as spare.
+ */
 export function moveAside(walDirectory: string, spare: readonly WalSegment[]): void {
   for (const { name } of spare) renameSync(`${walDirectory}/${name}`, `${walDirectory}/${ASIDE}${name}`);
 }
 
-/** The former names of the files that `moveAside` has left, in their order. */
+/** Returns the original names of the files that `moveAside` has renamed, sorted. */
 export function namesAside(walDirectory: string): readonly string[] {
   const names = unlessMissingSync(() => readdirSync(walDirectory)) ?? [];
   return names.flatMap((name) => (name.startsWith(ASIDE) ? name.slice(ASIDE.length) : [])).sort();
 }
 
-/** A file with WAL is kept, and gets its name back unless PostgreSQL has made another of that name. */
+/**
+ * Deletes a segment that was moved aside. A file that turns out to hold WAL is not deleted, and gets its name
+ * back unless PostgreSQL has created another file of that name.
+ */
 export async function removeAside(
   walDirectory: string,
   name: string,
@@ -41,7 +52,7 @@ export async function removeAside(
     if (existsSync(place)) return "kept";
     linkSync(path, place);
     syncDirectory(walDirectory);
-    // The second name would hold the room after PostgreSQL has removed the first.
+    // The second hard link would keep the disk space in use after PostgreSQL has removed the first.
     await unlink(path);
     return "kept";
   }

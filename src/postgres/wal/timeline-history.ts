@@ -6,7 +6,8 @@ import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts"
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 
 /**
- * Reads a timeline's `.history` file: its parent timelines, oldest first, and where each was left.
+ * Parses a timeline's `.history` file: its ancestor timelines, oldest first, each with the LSN at which the
+ * next one branched off.
  *
  * Lines are `<timeline> <lsn> <reason>`. Empty lines and `#` comments are skipped, as in PostgreSQL.
  */
@@ -21,27 +22,36 @@ export function parseTimelineHistory(text: string): readonly Ancestor[] {
   return ancestors;
 }
 
-/** The parents of `timeline`, as far as this data directory knows them. None for the first timeline. */
+/**
+ * Returns the ancestors of `timeline` from its history file in a data directory. The list is empty for the
+ * first timeline, and if the file is missing.
+ */
 export function readAncestors(dataDirectory: string, timeline: TimelineId): readonly Ancestor[] {
   return ancestorsIn(join(dataDirectory, "pg_wal"), timeline);
 }
 
-/** The same, by the directory of the WAL. */
+/** Like `readAncestors`, but takes the WAL directory. */
 export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonly Ancestor[] {
   const file = join(walDirectory, historyFileName(timeline));
   return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
 }
 
-/** What an archive gets for a number that was skipped. PostgreSQL reads it as a history without parents. */
+/**
+ * The text of the history file that is archived for a skipped timeline number. PostgreSQL reads it as a
+ * history without ancestors.
+ */
 export const PLACEHOLDER = "# This timeline number was skipped.\n";
 
-/** Whether this history file only holds a number (`taken-timelines.ts`). */
+/** Checks whether a history file only reserves a timeline number (`taken-timelines.ts`). */
 export function isPlaceholder(file: string): boolean {
   const size = statSync(file, { throwIfNoEntry: false })?.size;
   return size === 0 || (size === PLACEHOLDER.length && readFileSync(file, "utf8") === PLACEHOLDER);
 }
 
-/** The newest timeline with a history here that is no placeholder. Null: the first timeline. */
+/**
+ * Returns the newest timeline that has a history file in `pg_wal`, ignoring placeholders. Returns null if
+ * there is none, as on the first timeline.
+ */
 export function newestHistory(dataDirectory: string): TimelineId | null {
   const walDirectory = join(dataDirectory, "pg_wal");
   const newest = readdirSync(walDirectory)

@@ -1,3 +1,7 @@
+/**
+ * Computes a timeline's fingerprint: a hash of its first WAL record, which distinguishes two timelines with
+ * the same number. Statuses and reports carry it as `timelineMark`.
+ */
 import { createHash } from "node:crypto";
 import { closeSync } from "node:fs";
 import { join } from "node:path";
@@ -7,15 +11,21 @@ import { kindOf, lengthOf, RECORD_HEADER_BYTES, readRecordBytes, type SegmentPar
 import { openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
 
 const RECORD_BYTES_MAX = 1_024;
-/** XLOG_CHECKPOINT_SHUTDOWN, XLOG_CHECKPOINT_ONLINE, XLOG_END_OF_RECOVERY, XLOG_OVERWRITE_CONTRECORD. */
+/**
+ * The kinds of record with which a timeline can begin: `XLOG_CHECKPOINT_SHUTDOWN`, `XLOG_CHECKPOINT_ONLINE`,
+ * `XLOG_END_OF_RECOVERY` and `XLOG_OVERWRITE_CONTRECORD`.
+ */
 const FIRST_RECORDS: ReadonlySet<number> = new Set([0x00, 0x10, 0x90, 0xd0]);
 
 /**
- * Names a timeline by the first record that was written on it, at `beganAt`, where it left its parent. Two servers that are promoted
- * without knowing of each other give their timelines the same number, and may leave their parent at the same place; but the record
- * with which each ends its recovery has its time in microseconds in it, and a checksum.
+ * Returns the fingerprint of a timeline: the hash of its first record, at `beganAt`, where it branched off
+ * its parent.
  *
- * @returns null where that WAL is not there, not yet or no more.
+ * Two servers that are promoted without knowing of each other give their timelines the same number, and may
+ * branch off at the same LSN. But the record with which each server ends its recovery contains the time in
+ * microseconds and a checksum, so the fingerprints differ.
+ *
+ * @returns null if that WAL has not arrived yet, or has been removed.
  */
 export function readTimelineMark(
   walDirectory: string,
@@ -32,10 +42,13 @@ export function readTimelineMark(
   }
 }
 
-/** So many bytes from the beginning of a timeline have its first record, and the headers of the pages that it lies on. */
+/**
+ * How many bytes from the start of a timeline are sure to contain its first record, with the headers of the
+ * pages that the record lies on.
+ */
 export const MARK_BYTES = 2 * RECORD_BYTES_MAX;
 
-/** The same mark, of the segment that has `beganAt`. */
+/** Like `readTimelineMark`, but reads from an open file or a part of the segment that contains `beganAt`. */
 export function markIn(file: number | SegmentPart, beganAt: Lsn, form: WalForm): string | null {
   const at = beganAt % form.segmentBytes;
   const header = readRecordBytes(file, at, RECORD_HEADER_BYTES, form);
@@ -44,7 +57,10 @@ export function markIn(file: number | SegmentPart, beganAt: Lsn, form: WalForm):
   return record === null ? null : createHash("sha256").update(record).digest("hex").slice(0, 32);
 }
 
-/** A segment that is used again has, until it is written anew, what stood there before. */
+/**
+ * Checks whether a header can be that of a timeline's first record. A recycled segment keeps its old content
+ * until that is overwritten.
+ */
 function mayBeFirst(header: Buffer): boolean {
   const length = lengthOf(header);
   const isRecord = length > RECORD_HEADER_BYTES && length <= RECORD_BYTES_MAX;

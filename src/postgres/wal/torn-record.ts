@@ -1,15 +1,19 @@
 /**
- * A torn record is one of which a standby has only the beginning, because its primary died while sending it. The next timeline begins where
- * that record begins, so its rest never comes. PostgreSQL does not notice this by itself:
+ * Makes a standby abandon a torn record. A record is torn if the standby has only its beginning, because the
+ * primary died while sending it. The next timeline begins where that record begins, so the rest never
+ * arrives. PostgreSQL does not notice this by itself:
  *
- * 1. Its startup process waits for the page that should continue the record. It gives the record up only when it reads a valid page that does
- *    not continue it.
- * 2. If that page is the first of a segment, it asks the new primary for that segment. A quiet primary has not written so far, and refuses.
- *    The standby acknowledges nothing, so no client is let in, and the primary stays quiet.
- * 3. A busy primary sends that segment. The standby then acknowledges WAL although it lacks the segments before, and ends with a PANIC.
+ * 1. The standby's startup process waits for the page that should continue the record. It abandons the record
+ *    only when it reads a valid page that does not continue the record.
+ * 2. If that page is the first of a segment, the standby asks the new primary for that segment. An idle
+ *    primary has not written so far, and refuses. The standby acknowledges nothing, so no client is admitted,
+ *    and the primary stays idle.
+ * 3. A busy primary sends that segment. The standby then acknowledges WAL although it lacks the segments
+ *    before, and exits with a PANIC.
  *
- * So an empty page is written where the record would continue, on the abandoned timeline. The standby gives the record up without a restart,
- * and asks for the new timeline from its beginning. A page that holds WAL is never written over.
+ * So guacamole writes an empty page where the record would continue, on the abandoned timeline. The standby
+ * abandons the record without a restart, and asks for the new timeline from its beginning. A page that holds
+ * WAL is never overwritten.
  *
  * @see `XLogPageRead` and `WaitForWALToBecomeAvailable` in xlogrecovery.c
  */
@@ -23,7 +27,10 @@ import { requireKnownFormat } from "./wal-format.ts";
 import { afterPageHeader, CONTINUED_BYTES_AT, RECORD_HEADER_BYTES } from "./wal-records.ts";
 import { hasPageAt, segmentName, type WalForm } from "./wal-segments.ts";
 
-/** The first page that should continue the record at `lsn`, and does not. Null: no record begins there, or it has all its pages. */
+/**
+ * Returns the LSN of the first page that should continue the record at `lsn`, and does not. Returns null if
+ * no record begins at `lsn`, or if the record has all its pages.
+ */
 export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn | null> {
   const { pageBytes, segmentBytes } = pages.form;
   const pastHeader = (at: number) =>
@@ -43,10 +50,13 @@ export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn
 }
 
 /**
- * Ends the torn record at `fork`, where a later timeline has left that one. The page is not synced, since this is repeated before each start.
+ * Writes the empty page for a torn record. The page is not synced, because this function runs again before
+ * each start of PostgreSQL.
  *
- * @param mayWrite asked just before the write: whether no WAL receiver runs, which might write the same page.
- * @returns where the empty page was written. Null: no record waits for its rest there.
+ * @param fork the abandoned timeline, and the LSN at which a later timeline branched off.
+ * @param mayWrite is called just before the write, and must return false if a WAL receiver runs, which might
+ * write the same page.
+ * @returns the LSN of the empty page, or null if nothing was written, as when there is no torn record.
  * @throws {UnknownWalFormat}
  */
 export async function endTornRecord(
@@ -66,14 +76,21 @@ export async function endTornRecord(
   return writeIfUnwritten(path, pageLsn, page, form) ? pageLsn : null;
 }
 
-/** The fields of `XLogPageHeaderData`. */
+/** The offsets of fields in `XLogPageHeaderData`. */
 const FLAGS_AT = 2;
 const TIMELINE_AT = 4;
 const ADDRESS_AT = 8;
-/** The flag of a segment's first page, whose header also names the system and the sizes of segments and pages. */
+/**
+ * The flag of a segment's first page, whose header also has the system identifier and the sizes of segments
+ * and pages.
+ */
 const LONG_HEADER = 0x0002;
 
-/** @param firstPage the first page of any segment of this system, from which the other fields are taken. */
+/**
+ * Builds a valid page without records.
+ * @param firstPage the first page of any segment of this system, from which the remaining header fields are
+ * copied.
+ */
 function emptyPage(firstPage: DataView, { timeline, lsn }: Position, form: WalForm): Uint8Array {
   const offset = lsn % form.segmentBytes;
   const bytes = new Uint8Array(form.pageBytes);
@@ -86,7 +103,10 @@ function emptyPage(firstPage: DataView, { timeline, lsn }: Position, form: WalFo
   return bytes;
 }
 
-/** A new file is sparse, so that a disk without room for a segment can take it. */
+/**
+ * Writes the page unless the file already has a valid page at that LSN, and returns whether it wrote. A new
+ * file is sparse, so the write succeeds on a disk without space for a full segment.
+ */
 function writeIfUnwritten(path: string, pageLsn: Lsn, page: Uint8Array, form: WalForm): boolean {
   const offset = pageLsn % form.segmentBytes;
   touchDataFile(path);

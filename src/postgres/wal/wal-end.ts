@@ -1,4 +1,6 @@
-/** How far the WAL of a data directory goes, without a server and without PostgreSQL's programs. */
+/**
+ * Finds the end of a data directory's WAL from the files, without a server and without PostgreSQL's programs.
+ */
 import { closeSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
@@ -6,13 +8,16 @@ import { countWritten } from "./wal-pages.ts";
 import { wholeOfPage } from "./wal-records.ts";
 import { openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
 
-/** Of `XLogLongPageHeaderData`: the size of a segment, and then that of a page. */
+/** The offset of the segment size in `XLogLongPageHeaderData`. The page size follows it. */
 const FORM_AT = 32;
 
-/** The end of all that was written or received on the newest timeline. Null: no file has WAL. @throws {Error} if one cannot be read. */
+/**
+ * Returns the end of the WAL that was written or received on the newest timeline, or null if no file has WAL.
+ * @throws {Error} if a file cannot be read.
+ */
 export function endOfWal(walDirectory: string): Position | null {
   const names = readdirSync(walDirectory);
-  // The names sort by timeline, and then by position.
+  // Segment names sort by timeline, and then by LSN.
   const newestFirst = names
     .filter((name) => /^[0-9A-F]{24}$/.test(name))
     .sort()
@@ -30,7 +35,10 @@ export function endOfWal(walDirectory: string): Position | null {
   return null;
 }
 
-/** Null: the file only waits to be used. */
+/**
+ * Returns the end of the WAL in one segment, or null if the file is preallocated or recycled and still
+ * unwritten.
+ */
 function endIn(walDirectory: string, file: number, name: string): Position | null {
   const sizes = new Uint32Array(2);
   readSync(file, new Uint8Array(sizes.buffer), 0, sizes.byteLength, FORM_AT);

@@ -1,17 +1,24 @@
 /**
- * Each major of PostgreSQL may lay out its WAL anew, and says so by another magic number in each page. In a format that this release does not know,
- * guacamole reads only the headers of pages and records, which their addresses and checksums confirm. Whoever would read a record's data, write a page or
- * remove a file asks here first.
+ * Guards against WAL formats that this release does not know. Each major version of PostgreSQL may change the
+ * layout of its WAL, and shows that by another magic number in each page.
+ *
+ * In an unknown format, guacamole reads only the headers of pages and records, which their addresses and
+ * checksums confirm. Code that reads a record's data, writes a page or removes a file calls
+ * `requireKnownFormat` first.
  */
 import { closeSync, readSync } from "node:fs";
 import { openIfThere } from "./wal-segments.ts";
 
-/** `XLOG_PAGE_MAGIC` (`xlog_internal.h`) of each tested major. */
+/** The `XLOG_PAGE_MAGIC` (`xlog_internal.h`) of each tested major version. */
 const MAGICS = [0xd110, 0xd113, 0xd116, 0xd118, 0xd122];
 
 export class UnknownWalFormat extends Error {}
 
-/** All magic numbers begin with the digit D. A file that is missing, unwritten or no segment has no format. @throws {UnknownWalFormat} */
+/**
+ * Throws if a segment has an unknown magic number. All magic numbers begin with the hexadecimal digit D, so a
+ * file that is missing, unwritten or not a segment has no format, and passes.
+ * @throws {UnknownWalFormat}
+ */
 export function requireKnownFormat(segmentPath: string): void {
   const file = openIfThere(segmentPath);
   if (file === null) return;

@@ -1,4 +1,4 @@
-/** From where to where a directory has WAL. */
+/** Finds the range of WAL that a directory holds, and the LSN at which the recovery of a backup begins. */
 import { closeSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
@@ -6,7 +6,10 @@ import { unlessMissingSync } from "../../disk/missing.ts";
 import { endsWithSwitch } from "./wal-records.ts";
 import { hasPageAt, openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
 
-/** Where the oldest WAL begins that a directory holds; null: it holds none. Whatever begins earlier can be had elsewhere only. */
+/**
+ * Returns the start LSN of the oldest segment in a directory, or null if there is no segment. Earlier WAL is
+ * available only from other sources.
+ */
 export function oldestWal(walDirectory: string, segmentBytes: number): Lsn | null {
   let oldest: Lsn | null = null;
   for (const name of namesIn(walDirectory)) {
@@ -17,8 +20,9 @@ export function oldestWal(walDirectory: string, segmentBytes: number): Lsn | nul
 }
 
 /**
- * How far a directory holds all WAL from `fromLsn` on, in whole segments: where the first segment begins that is not there, or
- * not to its end. A server that has replayed everything here asks its upstream for that segment.
+ * Returns how far a directory holds all WAL from `fromLsn` on, in complete segments: the start LSN of the
+ * first segment that is missing or incomplete. A server that has replayed everything in the directory asks
+ * its upstream for that segment.
  */
 export function completeWalUntil(walDirectory: string, fromLsn: Lsn, form: WalForm): Lsn {
   const paths = new Map<number, string[]>();
@@ -34,12 +38,12 @@ export function completeWalUntil(walDirectory: string, fromLsn: Lsn, form: WalFo
   return startLsn as Lsn;
 }
 
-/** None of a directory that is being replaced just now. */
+/** Lists a directory. The list is empty if the directory is missing, as it is while it is being replaced. */
 function namesIn(directory: string): readonly string[] {
   return unlessMissingSync(() => readdirSync(directory)) ?? [];
 }
 
-/** To its last page, or to where it was ended before that. */
+/** Checks whether a segment is written up to its last page, or up to a WAL switch record. */
 function isWhole(path: string, startLsn: number, form: WalForm): boolean {
   const file = openIfThere(path);
   if (file === null) return false;
@@ -51,7 +55,10 @@ function isWhole(path: string, startLsn: number, form: WalForm): boolean {
   }
 }
 
-/** Where the recovery of a backup, or of a rewound directory, begins, by its label; null where there is no label. */
+/**
+ * Reads from `backup_label` the LSN at which the recovery of a base backup, or of a rewound data directory,
+ * begins. Returns null if there is no label.
+ */
 export function backupStart(dataDirectory: string): Lsn | null {
   const path = join(dataDirectory, "backup_label");
   if (!existsSync(path)) return null;

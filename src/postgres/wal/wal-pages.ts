@@ -1,4 +1,10 @@
-/** What the pages of the WAL show without a server: where it ends, and of which history it is. */
+/**
+ * Inspects WAL pages without a server. Page headers show where the WAL ends, and hashes of pages show whether
+ * two directories have the same history.
+ *
+ * A file's name proves nothing, because PostgreSQL recycles old segments under future names. A page is
+ * written only if its header has the LSN that belongs to its position in the file.
+ */
 import { createHash } from "node:crypto";
 import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
@@ -7,20 +13,26 @@ import type { WalPage } from "../../cluster/failover/noted-data.ts";
 import { ancestorsIn } from "./timeline-history.ts";
 import { hasPageAt, openIfThere, parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
 
-/** The newest page that will not change, with its file. Null: there is none. */
+/**
+ * Returns the newest WAL page that will not change any more, with the path of its file. Returns null if there
+ * is no such page.
+ */
 export function newestWalPage(
   walDirectory: string,
   form: WalForm,
   checkpointLsn: Lsn,
 ): { readonly page: WalPage; readonly file: string } | null {
-  // The last one that was written may be written further.
+  // PostgreSQL may still append to the last written page, so the page before it is taken.
   return inNewestSegment(walDirectory, form, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
     const at = (written - 2) * form.pageBytes;
     return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form.pageBytes) }, file: path };
   });
 }
 
-/** The files of which PostgreSQL writes one next, unless it makes a new one: the last that it wrote, and the first few that it has not. */
+/**
+ * Returns the files that PostgreSQL may write next, unless it creates a new one: the last written segment,
+ * and the first few unwritten ones.
+ */
 export function nextWalFiles(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly string[] {
   const { begun } = sortWal(walDirectory, form, checkpointLsn);
   const timeline = Math.max(...begun.map((segment) => segment.timeline));
@@ -32,7 +44,10 @@ export function nextWalFiles(walDirectory: string, form: WalForm, checkpointLsn:
   return [...new Set(last.map(({ name }) => join(walDirectory, name)))];
 }
 
-/** The end of the last page that was begun, on any timeline. Null: there is none. */
+/**
+ * Returns the end LSN of the last page that is at least partly written, on any timeline. Returns null if no
+ * page is written.
+ */
 export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn: Lsn): Lsn | null {
   return inNewestSegment(
     walDirectory,
@@ -43,6 +58,10 @@ export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn
   );
 }
 
+/**
+ * Calls `read` with the newest segment that has the required number of written pages. Returns null if no
+ * segment has so many.
+ */
 function inNewestSegment<T>(
   walDirectory: string,
   form: WalForm,
@@ -65,22 +84,29 @@ function inNewestSegment<T>(
   return null;
 }
 
-/** The segments of a directory, by whether PostgreSQL has come to them. */
+/** The segments of a directory, divided by whether PostgreSQL has reached them. */
 export interface SortedWal {
-  /** The newest first. The first few of each timeline may be unwritten. */
+  /**
+   * The segments that PostgreSQL has reached, newest first. The newest few of each timeline may be unwritten.
+   */
   readonly begun: readonly WalSegment[];
-  /** Recycled files that wait for their turn, well beyond the end of their timeline. */
+  /** The recycled segments that are still unused, and lie well beyond the end of their timeline. */
   readonly spare: readonly WalSegment[];
 }
 
-/** So many unwritten files in a row are the end of a timeline. Fewer may be damaged files, with WAL after them. */
+/**
+ * The number of consecutive unwritten files that show the end of a timeline. Fewer may be damaged files, with
+ * WAL after them.
+ */
 const UNWRITTEN_AT_END = 3;
 
 /**
- * Opens a few dozen files, also of thousands: PostgreSQL writes the segments of a timeline in their order.
+ * Divides the segments into reached and spare ones. It bisects, because PostgreSQL writes a timeline's
+ * segments in order, and so opens only a few dozen files even of thousands.
  *
- * @param checkpointLsn of the control file. Files before it are never taken for the end: PostgreSQL runs on when somebody has emptied
- *   them, or when they are left from an earlier copy of the data.
+ * @param checkpointLsn the checkpoint in the control file. Files before it are never taken for the end of the
+ * WAL, because PostgreSQL keeps running if somebody has emptied them, or if they are left over from an
+ * earlier copy of the data.
  */
 export function sortWal(walDirectory: string, form: WalForm, checkpointLsn: Lsn): SortedWal {
   const all = segmentsIn(walDirectory, form).sort((one, other) => one.startLsn - other.startLsn);
@@ -107,7 +133,10 @@ export function sortWal(walDirectory: string, form: WalForm, checkpointLsn: Lsn)
   };
 }
 
-/** Whether the file holds no WAL of its position. A file that is gone was written: a checkpoint removes the oldest. */
+/**
+ * Checks whether a file holds no WAL that belongs to its name. A file that has vanished is taken as written,
+ * because a checkpoint removes the oldest files.
+ */
 export function isUnwritten(
   walDirectory: string,
   segment: WalSegment,
@@ -116,7 +145,7 @@ export function isUnwritten(
   const file = openIfThere(join(walDirectory, segment.name));
   if (file === null) return false;
   try {
-    // The other two pages speak for a file whose first is damaged.
+    // The second and the last page are checked too, in case the first page is damaged.
     return ![0, pageBytes, segmentBytes - pageBytes].some((at) => isWritten(walDirectory, file, at, segment));
   } finally {
     closeSync(file);
@@ -127,7 +156,10 @@ function isWritten(walDirectory: string, file: number, at: number, segment: WalS
   return hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
 }
 
-/** What each file has in the first `bytes` of a page. Several timelines may have it. */
+/**
+ * Hashes the first `bytes` of the page at `lsn`, in every file that has this page. Several timelines may have
+ * a page at the same LSN.
+ */
 export function walPagesAt(
   walDirectory: string,
   lsn: Lsn,
@@ -147,13 +179,16 @@ export function walPagesAt(
   });
 }
 
-/** In no order. */
+/** Lists the segments in a directory, in no particular order. */
 export function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
   const names = existsSync(walDirectory) ? readdirSync(walDirectory) : [];
   return names.flatMap((name) => parseWalSegment(name, segmentBytes) ?? []);
 }
 
-/** How many pages of a segment have been begun. They are written in their order. */
+/**
+ * Counts the pages of a segment that are at least partly written. It bisects, because pages are written in
+ * order.
+ */
 export function countWritten(
   walDirectory: string,
   file: number,
@@ -172,8 +207,9 @@ export function countWritten(
 }
 
 /**
- * At a change of timeline, PostgreSQL uses the parent's later segments again. One of them can get the name of its own position, and then
- * only the timeline in its pages shows that they are old (`RemoveNonParentXlogFiles`).
+ * Checks whether a page is left over from the parent timeline. At a timeline switch, PostgreSQL recycles the
+ * parent's later segments (`RemoveNonParentXlogFiles`). One of them can get the new timeline's name for the
+ * same LSN, and then only the timeline in its page headers shows that the pages are old.
  */
 function isAbandoned(
   walDirectory: string,
@@ -181,7 +217,7 @@ function isAbandoned(
   at: number,
   { timeline, startLsn }: WalSegment,
 ): boolean {
-  // XLogPageHeaderData: magic and flags, then the timeline.
+  // `XLogPageHeaderData` begins with the magic number and the flags, followed by the timeline.
   const header = new Uint32Array(2);
   readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, at);
   if ((header[1] ?? 0) >= timeline) return false;
@@ -195,7 +231,7 @@ function hashOf(file: number, at: number, bytes: number): string {
   return hashOfWal(page);
 }
 
-/** As in `WalPage`. */
+/** Computes the hash that a `WalPage` holds. */
 export function hashOfWal(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 }

@@ -1,3 +1,7 @@
+/**
+ * Basic functions for the files of WAL segments: selecting them by name, opening them, and checking whether a
+ * page is written.
+ */
 import { openSync, readSync } from "node:fs";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
@@ -6,7 +10,10 @@ import { unlessMissingSync } from "../../disk/missing.ts";
 
 export { parseWalSegment, segmentName, type WalSegment };
 
-/** The segments of `timeline` and of later ones that hold WAL at or after `fromLsn`: what a fork wrote on its own. */
+/**
+ * Returns the segments of `timeline` and of later timelines that hold WAL at or after `fromLsn`, oldest
+ * first. These are the files that contain a former primary's diverged WAL.
+ */
 export function segmentsFrom(
   names: readonly string[],
   timeline: TimelineId,
@@ -21,23 +28,27 @@ export function segmentsFrom(
     .sort((a, b) => a.startLsn - b.startLsn);
 }
 
-/** As `initdb` made it. */
+/** The sizes of WAL segments and WAL pages, which are fixed when `initdb` creates the data. */
 export interface WalForm {
   readonly segmentBytes: number;
   readonly pageBytes: number;
 }
 
-/** Null: a segment is removed, or gets another name, as soon as a checkpoint needs it no more. */
+/**
+ * Opens a file, or returns null if it is missing. PostgreSQL removes or renames a segment as soon as a
+ * checkpoint has made it unnecessary.
+ */
 export function openIfThere(path: string, flags: "r" | "r+" = "r"): number | null {
   return unlessMissingSync(() => openSync(path, flags));
 }
 
 /**
- * Whether the page at `at` of a segment's file has been written. Segments are used again under a new name: until they are written anew,
- * their pages say where they stood before.
+ * Checks whether the page at an offset in a segment's file has been written. PostgreSQL recycles segments
+ * under new names, and their page headers keep the old LSNs until they are overwritten.
  */
 export function hasPageAt(file: number, at: number, startLsn: number): boolean {
-  // XLogPageHeaderData: magic, flags, timeline, then the page's own position, in the byte order of the machine.
+  // `XLogPageHeaderData` has the magic number, the flags and the timeline in its first eight bytes, and then
+  // the page's LSN, in the byte order of the machine.
   const header = new BigUint64Array(2);
   const length = readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, at);
   return length === header.byteLength && header[1] === BigInt(startLsn + at);

@@ -1,4 +1,7 @@
-/** An idle server may never fill its last page of WAL, so its last commits are in no complete one. */
+/**
+ * Hashes the records on the last, incomplete WAL page. An idle server may never fill that page, so its last
+ * commits are on no complete page.
+ */
 import { basename, dirname, join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import type { WalPage, WalTail } from "../../cluster/failover/noted-data.ts";
@@ -7,14 +10,18 @@ import { firstRecordFrom, readChain } from "./replay-end.ts";
 import { hashOfWal } from "./wal-pages.ts";
 import { parseWalSegment, segmentName, type WalForm } from "./wal-segments.ts";
 
-/** A record's end is aligned to this. What lies in the padding is no part of it. */
+/**
+ * The end of a record is aligned to this number of bytes. The padding is not part of the record, so the hash
+ * leaves out the last bytes.
+ */
 const PADDING_BYTES = 8;
 
 /**
- * The whole records in the page after the newest complete one, with their file. They are found by their links and checksums: on a standby
- * the rest of the page is left from a recycled file.
+ * Hashes the complete records on the partly written page after the newest complete page, and returns the hash
+ * with the path of the file. The records are found by their links and checksums, because on a standby the
+ * rest of the page is left over from a recycled file.
  *
- * @returns null if there are none.
+ * @returns null if there are no such records.
  */
 export async function walTailAfter(
   { page, file }: { readonly page: WalPage; readonly file: string },
@@ -25,9 +32,11 @@ export async function walTailAfter(
   if (timeline === undefined) return null;
   await using pages = new RecoveryPages(dirname(file), { timeline, ancestors: [] }, form);
   const start = await firstRecordFrom(pages, page.lsn);
-  // Only in a complete page a record is genuine without a link to the one before.
+  // The first record's link to its predecessor is not checked, so that record can be trusted only if it
+  // begins on the complete page.
   if (start === null || start >= page.lsn + pageBytes) return null;
-  // A busy server is not followed for long. A switch of segments skips pages, so these are counted.
+  // Reading stops after a few pages, in case the server keeps writing. The pages are counted, not the LSN
+  // distance, because a WAL switch skips pages.
   const begun = new Set<number>();
   const end = await readChain(pages, start, (record) => begun.add(pageOf(record.start, form)).size <= 3);
   if (end === null || end % pageBytes === 0) return null;

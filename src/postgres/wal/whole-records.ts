@@ -1,6 +1,7 @@
 /**
- * A standby may have received only the beginning of a record. After a restart PostgreSQL reports the end of the last whole one instead, so
- * only that position can be compared with a later one.
+ * Finds the end of the last complete record that a standby has received. A standby may have received only the
+ * beginning of a record. After a restart PostgreSQL reports the end of the last complete record instead, so
+ * only that LSN can be compared with an LSN that is reported later.
  *
  * @see `XLogPageHeaderData` in xlog_internal.h, and `XLogRecord` in xlogrecord.h
  */
@@ -15,9 +16,10 @@ const SHORT_HEADER_BYTES = 24;
 const LONG_HEADER_BYTES = 40;
 
 /**
- * The end of the last whole record up to the end of a page. The pages are read backwards, so it takes longer only for a longer record.
+ * Returns the end LSN of the last complete record at or before `upTo`, which must be the end of a page. The
+ * pages are read backwards, so the time depends only on the length of the incomplete record.
  *
- * @returns null if the files do not show it, as after a switch of segments.
+ * @returns null if the files do not show that LSN, as after a WAL switch.
  */
 export function endOfWholeRecords(walDirectory: string, upTo: Position, form: WalForm): Lsn | null {
   if (upTo.lsn % form.pageBytes !== 0) return null;
@@ -43,7 +45,10 @@ export function endOfWholeRecords(walDirectory: string, upTo: Position, form: Wa
   return null;
 }
 
-/** The offset at which the last record ends that ends in this page, or just before it. Null: the page is not filled. */
+/**
+ * Returns the offset at which the last complete record of a page ends, or 0 if that record ends just before
+ * the page. Returns "none" if one record spans the entire page, and null if the page is not filled.
+ */
 function lastEndIn(page: ArrayBuffer, headerBytes: number): number | "none" | null {
   // Typed arrays have the byte order of the machine, as the WAL has.
   const words = new Uint32Array(page);

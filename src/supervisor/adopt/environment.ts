@@ -1,14 +1,18 @@
+/** Compares the environment of a running PostgreSQL with the one that guacamole would give it. */
 import { readProcess } from "../../system/own-processes.ts";
 import { serverEnvironment } from "../../system/program.ts";
 import { readPidFile } from "../postmaster.ts";
 
-/** Of shells, service managers and PostgreSQL's own start: no command of the server is told anything by them. */
+/**
+ * The variables that shells, service managers and PostgreSQL's own startup set. They configure none of the
+ * server's commands, so they are ignored.
+ */
 const INCIDENTAL =
   /^(?:_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLORTERM|LS_COLORS|MAIL|USER|LOGNAME|HOSTNAME|LANG|LANGUAGE|LC_\w+|SUDO_\w+|SSH_\w+|XDG_\w+|DBUS_\w+|SYSTEMD_\w+|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|MEMORY_PRESSURE_\w+|PATRONI\w*|GUACAMOLE_\w+|PG(?:DATA|PORT|SYSCONFDIR|LOCALEDIR)|PG_(?:GRANDPARENT_PID|OOM_ADJUST_\w+))$/;
 
 /**
- * The names of the variables that the running server has, and that ours would lack or have with another value: `archive_command` and
- * libraries find their keys there. No value leaves the host.
+ * Returns the names of the running server's environment variables that would be missing or different under
+ * guacamole. `archive_command` and libraries often find their keys in them. No value leaves the host.
  */
 export function lostEnvironment(dataDirectory: string): readonly string[] {
   const pid = readPidFile(dataDirectory)?.pid;
@@ -17,15 +21,20 @@ export function lostEnvironment(dataDirectory: string): readonly string[] {
 }
 
 /**
- * PostgreSQL writes the titles of its processes over this memory, but not that of the postmaster.
+ * Reads the postmaster's environment. PostgreSQL's other processes overwrite that memory with their titles,
+ * but the postmaster does not.
  *
- * @returns null where it is not ours to see.
+ * @returns null if the process has exited, or this user may not inspect it.
  */
 function environmentOf(pid: number): string | null {
   return readProcess(pid, "environ");
 }
 
-/** @param environ as in /proc. */
+/**
+ * Returns the names of the variables in `environ` that `ours` lacks or has with another value. `PATH` differs
+ * only if one of its directories is missing.
+ * @param environ the contents of /proc/PID/environ.
+ */
 export function differingNames(environ: string, ours: Readonly<Record<string, string>>): readonly string[] {
   const isLost = (name: string, value: string) =>
     name === "PATH"

@@ -23,10 +23,10 @@ import { hasPatroniFile } from "./patroni-files.ts";
 const UNDER_PATRONI =
   ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
 
-/** Sessions are ended, and the last checkpoint takes as long as it advances. */
+/** The fast shutdown terminates the sessions, and its checkpoint may take as long as it makes progress. */
 const STOP_LIMIT = { deadlineMs: 60_000, whileAdvancing: true } as const;
 
-/** A PostgreSQL that ran in the data directory before guacamole came: looked at, and taken over. */
+/** Inspects and adopts a PostgreSQL that was running in the data directory before guacamole was installed. */
 export class ExistingData {
   readonly #parts: Parts;
 
@@ -34,7 +34,11 @@ export class ExistingData {
     this.#parts = parts;
   }
 
-  /** @throws {RequestRefused} `not-running`, or `unavailable` with PostgreSQL's reason for letting nobody in. */
+  /**
+   * Reads the running server.
+   * @throws {RequestRefused} `not-running` if no server runs, or `unavailable` if it cannot be read or has
+   * another major version. If PostgreSQL refuses the login, the message has its reason.
+   */
   async describe(): Promise<ExistingServer> {
     const { paths, installation } = this.#parts;
     const directory = directoryId(paths.dataDirectory);
@@ -65,7 +69,10 @@ export class ExistingData {
     return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
   }
 
-  /** As `describe`, with the refusal as a result: a standby need not run, or let guacamole in. */
+  /**
+   * Does the same as `describe`, but returns a refusal as an error result. A standby does not have to be
+   * running, or to accept guacamole's login.
+   */
   tryDescribe(): Promise<Result<ExistingServer, string>> {
     return this.describe().then(ok, (error: unknown) => {
       if (error instanceof RequestRefused) return err(error.message);
@@ -73,12 +80,18 @@ export class ExistingData {
     });
   }
 
-  /** @param configFile that of the running server. */
+  /**
+   * Finds the methods by which PostgreSQL could be started on this host without guacamole.
+   * @param configFile the running server's `config_file`, if it is known.
+   */
   formerWays(configFile?: string): Promise<FormerWays> {
     return findFormerWays(this.#parts.paths, configFile);
   }
 
-  /** On a host whose data is the cluster's. @throws {RequestRefused} with what stays open. */
+  /**
+   * Disables the former start methods, on a host whose data belongs to the cluster.
+   * @throws {RequestRefused} naming the methods that still work.
+   */
   async closeFormerWays(): Promise<void> {
     try {
       await closeFormerWays(this.#parts);
@@ -87,7 +100,10 @@ export class ExistingData {
     }
   }
 
-  /** @throws {RequestRefused} while a takeover has left a former way open. */
+  /**
+   * Completes the file changes of an adoption before PostgreSQL starts.
+   * @throws {RequestRefused} while a former start method still works after an adoption.
+   */
   beforeStart(): Promise<void> {
     const { paths } = this.#parts;
     if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
@@ -95,10 +111,16 @@ export class ExistingData {
   }
 
   /**
-   * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. A takeover that was cut
-   * short leaves a server that can be started as before, or marked data, which gets its files and has its former ways closed before the next start.
+   * Makes the data the cluster's, and stops the server that runs on it. PostgreSQL is later started as on any
+   * other member.
    *
-   * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
+   * An interrupted adoption leaves one of two states. Either the server can still be started as before, or
+   * the data has the cluster's marker file. In that case the new configuration files are installed and the
+   * former start methods are disabled before the next start.
+   *
+   * @throws {RequestRefused} if the server cannot be adopted as it is. Nothing was changed then. It is also
+   * thrown after the data has become the cluster's, if a former start method still works or the server does
+   * not shut down.
    */
   async takeOver({
     clusterId,
@@ -126,7 +148,8 @@ export class ExistingData {
       const obstacles = obstaclesOf(server);
       if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
       await prepareClosing(paths, server.configFile);
-      // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
+      // The shutdown checkpoint runs while no client can write, so checkpoints beforehand shorten the
+      // downtime.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
       if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
       stageBaseFiles(paths, baseFilesOf(server.settings, inSpec));

@@ -1,3 +1,4 @@
+/** Adopts an existing standby, after verifying that its WAL is a prefix of the primary's. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
@@ -19,17 +20,19 @@ import type { Parts } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import { managerOf } from "./other-manager.ts";
 
-/** A restartpoint may take long. */
+/** The timeout for the standby's shutdown, whose restartpoint may take long. */
 const STOP_MS_MAX = 60_000;
 
 /**
- * Makes a standby that ran before guacamole the cluster's, without a copy. Its server is stopped only once the primary has let this host in,
- * and has shown that the standby's WAL is its own (E1, E2).
+ * Makes an existing standby the cluster's, without a clone. Its server is stopped only after the primary has
+ * accepted this host's login and has shown that it has the standby's WAL (E1 and E2 in
+ * `roadmap/0018-existing-servers.md`).
  *
- * Interrupted, it leaves data that is either unmarked, and looked at again, or the cluster's.
+ * If the function is interrupted, the data either has no marker file and is checked again, or already belongs
+ * to the cluster.
  *
- * @param configFile that of the running server, if it says.
- * @throws {RequestRefused} with the reason. The data stays as it is.
+ * @param configFile the running server's `config_file`, if it is known.
+ * @throws {RequestRefused} with the reason. Data that cannot be adopted stays as it is.
  */
 export async function takeOverStandby(
   parts: Parts,
@@ -53,14 +56,15 @@ export async function takeOverStandby(
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     if (!(await postmaster.endStranger(STOP_MS_MAX)))
       throw new RequestRefused("running", "the standby that runs there does not shut down");
-    // It may have received more, or have been promoted.
+    // The history is checked again, because the standby may have received more WAL or been promoted before it
+    // stopped.
     await requireSameHistory(parts, standby, signal);
-    // From here on nothing comes in between.
+    // There is no `await` between this check and the marker file, so no pledge can come in between.
     refuseIf(refusePledged(fencing.current, standby.epoch));
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
     stageBaseFiles(paths, files);
     dropSlots(dataDirectory, standby.staleSlots ?? []);
-    // First: marked data of no epoch would be cloned.
+    // The epoch is recorded first, because data that has the marker file but no epoch would be cloned.
     fencing.keep(withWal(fencing.current, standby));
     markDataDirectory(dataDirectory, clusterId);
     installBaseFiles(paths);
@@ -92,7 +96,10 @@ async function requireSameHistory(
   return answer.value;
 }
 
-/** SQL cannot drop a slot that PostgreSQL has copied. At its start PostgreSQL removes those whose directories end in `.tmp`. */
+/**
+ * Drops slots of a stopped server by renaming their directories, because SQL cannot drop a slot that
+ * PostgreSQL has synchronized. At startup PostgreSQL removes the slots whose directories end in `.tmp`.
+ */
 function dropSlots(dataDirectory: string, names: readonly string[]): void {
   const slots = join(dataDirectory, "pg_replslot");
   for (const name of readdirSync(slots).filter((each) => names.includes(each)))

@@ -1,3 +1,4 @@
+/** Collects the facts about this host from which an adoption is planned. */
 import { accessSync, constants, existsSync, readdirSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { dirname, join, resolve } from "node:path";
@@ -23,8 +24,10 @@ import { readPatroni } from "./patroni-files.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
 
 /**
- * A WAL receiver's name is `application_name` of its connection string, else `cluster_name`, else `walreceiver`. The role `postgres` may
- * have a `synchronous_commit` of its own, which hides the server's in `pg_settings`.
+ * Returns the server's `ReplicationFacts`. A WAL receiver's name is the `application_name` of its connection
+ * string, or else `cluster_name`, or else `walreceiver`. The role `postgres` may have its own
+ * `synchronous_commit`, which hides the server's value in `pg_settings`, so that value is then taken from the
+ * files.
  */
 const QUERY = `
   SELECT json_build_object(
@@ -46,7 +49,7 @@ const QUERY = `
         'isSynchronous', r.sync_priority > 0) ORDER BY r.application_name), '[]')
       FROM pg_stat_replication AS r))::jsonb`;
 
-/** What this host says for the plan of a takeover. Changes nothing. */
+/** Reads this host's facts for the plan of an adoption. The server and its data are not changed. */
 export async function readHostFacts(
   existing: ExistingData,
   { paths, installation, configuration }: Parts,
@@ -54,7 +57,6 @@ export async function readHostFacts(
 ): Promise<HostFacts> {
   const server = await existing.tryDescribe();
   return {
-    // One on each line.
     server,
     equipment: await readEquipment(
       major === null ? ok(installation) : installation.ofMajor(major),
@@ -73,7 +75,10 @@ export async function readHostFacts(
   };
 }
 
-/** Null: no server runs in the directory, or it lets nobody in; `HostFacts.server` says which. */
+/**
+ * Returns null if no server runs in the directory, or if the query fails. `HostFacts.server` says why a
+ * server cannot be read.
+ */
 async function readReplicationFacts(
   binDirectory: string,
   dataDirectory: string,
@@ -82,12 +87,15 @@ async function readReplicationFacts(
   const read = socket === null ? null : await ask(binDirectory, socket, [QUERY]);
   if (read?.ok !== true) return null;
   const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map((each) => each.address));
-  // The server's own answer to our own query: its form is known.
+  // The cast is safe, because this is the server's answer to guacamole's own query.
   const facts = parseJson(read.value.lines[0] ?? "") as Omit<ReplicationFacts, "addresses">;
   return { ...facts, addresses: addresses.sort() };
 }
 
-/** @param server null: none was read here. */
+/**
+ * Reads the TLS files of the existing server, and adds the paths that guacamole will use.
+ * @param server null if no running server was read on this host.
+ */
 function readTlsFacts(server: ExistingServer | null, paths: StatePaths, offered: OwnTlsInUse): TlsFacts {
   const { dataDirectory } = paths;
   return {
@@ -125,12 +133,13 @@ function readSummaries(file: string): readonly CertificateSummary[] | null {
   try {
     return summariesOf(readFileSync(file, "utf8"));
   } catch {
-    // It may have been removed since the server read it. The plan says that it is not known.
+    // The file may have been removed since the server read it. The plan then says that its contents are not
+    // known.
     return null;
   }
 }
 
-/** What this host has of the things that the primary's data needs. */
+/** Checks which of the things that the primary's data needs are present on this host. */
 export async function readEquipment(
   programs: Result<Pick<Installation, "binDirectory">, string>,
   dataDirectory: string,
@@ -152,7 +161,10 @@ export async function readEquipment(
   };
 }
 
-/** People leave their files at the top, or in a directory of their own. PostgreSQL's directories may have millions. */
+/**
+ * Returns the paths in a directory that this user cannot read. PostgreSQL's own directories are skipped: they
+ * may have millions of files, and people leave their files at the top level or in a directory of their own.
+ */
 function unreadableIn(directory: string): readonly string[] {
   return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
     const path = join(directory, entry.name);
@@ -163,7 +175,10 @@ function unreadableIn(directory: string): readonly string[] {
   });
 }
 
-/** A clone makes the directories that are missing. */
+/**
+ * Checks whether files can be created in a directory. For a missing directory the nearest existing parent is
+ * checked, because a clone creates the missing ones.
+ */
 function mayCreateIn(directory: string): boolean {
   if (!existsSync(directory) && dirname(directory) !== directory) return mayCreateIn(dirname(directory));
   return mayAccess(directory, constants.W_OK | constants.X_OK);
@@ -174,7 +189,7 @@ function mayAccess(path: string, mode: number): boolean {
     accessSync(path, mode);
     return true;
   } catch {
-    // By its mode, or by a mount that is read-only.
+    // The path's permissions or a read-only mount deny the access.
     return false;
   }
 }

@@ -1,4 +1,7 @@
-/** Finds another program that starts, stops or promotes the PostgreSQL of a data directory. It would work against guacamole. */
+/**
+ * Finds another HA manager that starts, stops or promotes the PostgreSQL of a data directory. Such a program
+ * would work against guacamole.
+ */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
@@ -7,7 +10,10 @@ import { managerCommandOf, mayManage, type ProcessContext } from "../former-serv
 import { ifSeen } from "../former-service/others-files.ts";
 import { readPidFile } from "../postmaster.ts";
 
-/** The data of a directory that no cluster has marked, and who works on it. */
+/**
+ * Describes data that has no cluster's marker file: whether a server runs on it, in which role, and which
+ * other program manages it.
+ */
 export function lookAtExisting(dataDirectory: string, systemIdentifier: string): ExistingData {
   const directory = directoryId(dataDirectory);
   const file = readPidFile(dataDirectory);
@@ -20,7 +26,10 @@ export function lookAtExisting(dataDirectory: string, systemIdentifier: string):
   };
 }
 
-/** `patroni (process 123)`. Null: there is none that is known. */
+/**
+ * Returns the running HA manager that may manage this data directory, such as `patroni (process 123)`.
+ * Returns null if none is found.
+ */
 export function managerOf(dataDirectory: string): string | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const command = managerCommandOf(readProcess(Number(pid), "cmdline")?.split("\0") ?? []);
@@ -30,7 +39,10 @@ export function managerOf(dataDirectory: string): string | null {
   return null;
 }
 
-/** Of another user's process only the command line is to be seen. */
+/**
+ * Reads the environment and the working directory of a process. Both are null for another user's process, of
+ * which only the command line is visible.
+ */
 function contextOf(pid: string): ProcessContext {
   const variables = ifSeen(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
   const pairs = variables?.map(
@@ -45,7 +57,10 @@ function contextOf(pid: string): ProcessContext {
   };
 }
 
-/** The service that a process runs in, by its control group. Null: none, or the process has ended. */
+/**
+ * Returns the systemd service in which a process runs, from its control group. Returns null if there is none,
+ * or if the process has exited.
+ */
 export function serviceOf(pid: number): string | null {
   const groups = ifSeen(() => readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? "";
   return /\/([^/\n]+\.service)(?:\/|$)/m.exec(groups)?.[1] ?? null;

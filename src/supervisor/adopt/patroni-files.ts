@@ -1,4 +1,4 @@
-/** Finds Patroni's configuration for a data directory, also after Patroni has stopped. */
+/** Finds Patroni's configuration for a data directory, even after Patroni has stopped. */
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { isRecord } from "../../base/records.ts";
@@ -20,10 +20,14 @@ import type { StatePaths } from "../state-directory.ts";
 
 type Paths = Pick<StatePaths, "dataDirectory" | "stateDirectory">;
 
-/** Where a host's files are searched. */
+/** Where Patroni's configuration is searched on a host. */
 export interface PatroniPlaces {
+  /** The directories of systemd's unit files. */
   readonly units: readonly string[];
-  /** Files, or directories with a file for each Patroni. */
+  /**
+   * The usual locations of patroni.yml. Each is a file, or a directory with one file for each Patroni
+   * instance.
+   */
   readonly usual: readonly string[];
 }
 
@@ -34,22 +38,26 @@ const PLACES: PatroniPlaces = {
 const DYNAMIC_FILE = "patroni.dynamic.json";
 const VARIABLE = "PATRONI_CONFIGURATION";
 
-/** Patroni writes this file into each data directory that it manages. */
+/** Checks for patroni.dynamic.json, which Patroni writes into each data directory that it manages. */
 export function hasPatroniFile(dataDirectory: string): boolean {
   return existsSync(join(dataDirectory, DYNAMIC_FILE));
 }
 
-/** What patroni.dynamic.json says. */
+/** Reads Patroni's cluster-wide configuration from patroni.dynamic.json. */
 export function dynamicOf(dataDirectory: string): Result<PatroniDynamic, string> {
   const file = join(dataDirectory, DYNAMIC_FILE);
   const read = readJson(file);
-  // The parser's message may quote the file.
+  // The parser's error message is not passed on, because it may quote the file.
   return read.ok && isRecord(read.value)
     ? ok(readDynamic(read.value))
     : err(`${file} is missing, or cannot be read as JSON`);
 }
 
-/** Null: nothing shows that Patroni has managed this data. What a running Patroni shows is kept beside the data directory. */
+/**
+ * Reads Patroni's configuration for this data directory. Returns null if there is no evidence that Patroni
+ * has managed the data. The configuration of a running Patroni is cached in the state directory, for the time
+ * after Patroni has stopped.
+ */
 export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): PatroniFacts | null {
   const running = ofProcess(paths.dataDirectory);
   if (running === null && !hasPatroniFile(paths.dataDirectory)) return null;
@@ -67,7 +75,10 @@ export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): Patro
   };
 }
 
-/** What Patroni's files add to a look at its server. */
+/**
+ * Adds what Patroni's files show to the description of existing data: the tags for load balancers, and
+ * whether Patroni has exited without being paused.
+ */
 export function withPatroni(existing: ExistingData, paths: Paths): ExistingData {
   const dynamic =
     existing.manager === null && hasPatroniFile(paths.dataDirectory) ? dynamicOf(paths.dataDirectory) : null;
@@ -75,7 +86,10 @@ export function withPatroni(existing: ExistingData, paths: Paths): ExistingData 
   return { ...existing, ...balancingOfPatroni(paths), ...(isLeft ? { mayBeReplaced: true } : {}) };
 }
 
-/** For looks that are repeated all the time: nothing is searched once a running Patroni was seen. */
+/**
+ * Returns Patroni's tags for load balancers. It is called at every check, so it uses the cached
+ * configuration, and searches only while there is none.
+ */
 function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
   if (!hasPatroniFile(paths.dataDirectory)) return {};
   const known = remembered(paths);
@@ -87,10 +101,13 @@ function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
 const copyFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.yml");
 const memoryOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.json");
 
-/** What a running Patroni showed at the last look. Null: none was seen. */
+/**
+ * Returns the configuration that was cached when a running Patroni was last seen. Returns null if none was
+ * seen.
+ */
 export function remembered(paths: Paths): PatroniLocal | null {
   const read = readJson(memoryOf(paths));
-  // Written by `remember`.
+  // The cast is safe, because `remember` wrote the file.
   return read.ok && isRecord(sectionOf(read.value)["tags"]) ? (read.value as PatroniLocal) : null;
 }
 
@@ -100,11 +117,15 @@ function remember(paths: Paths, local: PatroniLocal): void {
   try {
     writeDurably(memoryOf(paths), text);
   } catch {
-    // A full disk must not end the looks at PostgreSQL. The next one tries again, and a plan that finds no file asks for it.
+    // A full disk must not stop the checks of PostgreSQL. The next call tries again, and a plan that finds no
+    // configuration asks the operator for a copy.
   }
 }
 
-/** By the arguments and the environment of a Patroni whose `data_dir` is this directory. */
+/**
+ * Finds a running Patroni whose `data_dir` is this directory, and reads its configuration through the
+ * arguments and the environment of the process.
+ */
 function ofProcess(dataDirectory: string): PatroniLocal | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const argv = readProcess(Number(pid), "cmdline")?.split("\0") ?? [];
@@ -130,7 +151,8 @@ function workingDirectory(pid: string): string {
   try {
     return readlinkSync(`/proc/${pid}/cwd`);
   } catch {
-    // It is another user's, or has ended. A service works in the root directory.
+    // The process belongs to another user, or has exited. The empty string stands for the root directory, in
+    // which a service runs.
     return "";
   }
 }
@@ -139,11 +161,18 @@ function isPatroni(arg: string): boolean {
   return ["patroni", "patroni.py"].includes(basename(arg));
 }
 
-/** Without `resolve`, which would take `..` out of a path that leads through a link. */
+/**
+ * Joins a relative path to a directory. `resolve` is not used, because it would remove a `..` that follows a
+ * symbolic link.
+ */
 function under(directory: string, path: string): string {
   return path.startsWith("/") ? path : `${directory}/${path}`;
 }
 
+/**
+ * Finds the configuration while no Patroni runs. It tries the operator's copy, the cache, the files that
+ * systemd's units name, and the usual locations, in that order.
+ */
 function ofFiles(paths: Paths, places: PatroniPlaces): Result<PatroniLocal, string> {
   const copy = copyFileOf(paths);
   if (existsSync(copy)) {
@@ -152,7 +181,8 @@ function ofFiles(paths: Paths, places: PatroniPlaces): Result<PatroniLocal, stri
   }
   const known = remembered(paths);
   if (known !== null) {
-    // The file may have been changed since that look, or have gone with Patroni's package.
+    // The file is read again, because it may have changed since it was cached. If it was removed, for example
+    // with Patroni's package, the cached configuration is used.
     const document = known.source.startsWith("/") ? load(known.source) : null;
     return ok(document === null ? known : { ...readLocal(document, known.source), name: known.name });
   }
@@ -180,7 +210,7 @@ function ofFiles(paths: Paths, places: PatroniPlaces): Result<PatroniLocal, stri
   );
 }
 
-/** The paths in `ExecStart` of Patroni's units and their drop-ins. */
+/** Returns the configuration paths in the `ExecStart` of Patroni's systemd units and their drop-ins. */
 function namedByUnits(directories: readonly string[]): readonly string[] {
   return directories
     .flatMap((directory) => namesIn(directory)?.filter((path) => basename(path).includes("patroni")) ?? [])
@@ -191,7 +221,10 @@ function namedByUnits(directories: readonly string[]): readonly string[] {
     .flatMap(([, path]) => path ?? []);
 }
 
-/** A file, or as in Patroni a directory, whose files are merged in the order of their names. Null: it cannot be read. */
+/**
+ * Loads a YAML file, or a directory whose files are merged in the order of their names, as in Patroni.
+ * Returns null if a file cannot be read.
+ */
 function load(path: string): Section | null {
   const documents = (yamlFilesIn(path) ?? [path]).map((file) => parse(textIn(file)));
   return documents.every((document) => document !== null) ? documents.reduce(merge, {}) : null;
@@ -210,7 +243,7 @@ function parse(text: string | null): Section | null {
     const document: unknown = text === null ? false : (Bun.YAML.parse(text) ?? {});
     return isRecord(document) ? document : null;
   } catch {
-    // The parser's message may quote a password. The caller names the file.
+    // The parser's error message is dropped, because it may quote a password. The caller names the file.
     return null;
   }
 }
@@ -220,7 +253,10 @@ function dataDirOf(document: Section): string | null {
   return typeof path === "string" ? path : null;
 }
 
-/** `data_dir` in a file, a directory of files, or a text. Null: it is not said, or cannot be read. */
+/**
+ * Returns Patroni's `data_dir` from a file, a directory of files, or a YAML text. Returns null if it is not
+ * set, or the source cannot be read.
+ */
 export function patronisDataDir(
   source: { readonly path: string } | { readonly text: string },
 ): string | null {
@@ -237,14 +273,17 @@ function yamlFilesIn(path: string): readonly string[] | null {
   return namesIn(path)?.filter((name) => /\.ya?ml$/.test(name)) ?? null;
 }
 
-/** With the directory, sorted. Null: it is none, or is closed to this user. */
+/**
+ * Returns the sorted paths of a directory's entries. Returns null if the path is not a directory, or this
+ * user may not list it.
+ */
 function namesIn(directory: string): readonly string[] | null {
   try {
     return readdirSync(directory)
       .sort()
       .map((name) => `${directory}/${name}`);
   } catch {
-    // Callers read it as a file then, and say if that fails.
+    // Callers then treat the path as a file, and report it if that fails too.
     return null;
   }
 }

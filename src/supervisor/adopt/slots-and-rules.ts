@@ -1,4 +1,7 @@
-/** What this host says of its server's replication, its rules for connections, and the history of its data. Changes nothing. */
+/**
+ * Reads the existing server's replication slots, its access rules and the history of its data, for the plan
+ * of an adoption. Nothing is changed.
+ */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -13,8 +16,10 @@ import { readPidFile } from "../postmaster.ts";
 import { unavailable } from "../socket/refused.ts";
 
 /**
- * @param isRunning a server runs there, and lets guacamole in.
- * @throws {RequestRefused} if that server does not answer after all: a plan without it would look complete.
+ * Reads the history from the files, and the slots and rules from the running server.
+ * @param isRunning whether a server runs in the directory and accepts guacamole's login.
+ * @throws {RequestRefused} if that server does not answer after all, because a plan without its facts would
+ * look complete.
  */
 export async function readSlotsAndRules(
   binDirectory: string,

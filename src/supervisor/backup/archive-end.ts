@@ -1,4 +1,11 @@
-/** Finds out where an archive ends when no member is left who knows it. `restore_command` cannot list, so it is asked for names. */
+/**
+ * Checks that a recovery has reached the real end of the archive, when no member is left that knows where the
+ * archive ends.
+ *
+ * `restore_command` cannot list files, so the archive is probed with the names of files that must not exist.
+ * A failure of `restore_command` alone is never accepted as the end (invariant M11 in
+ * `roadmap/0022-backups.md`).
+ */
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -12,24 +19,35 @@ import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts
 
 export interface Archive {
   readonly segmentBytes: number;
-  /** The beginning of a file, or how the command ended without it. */
+  /** Returns the first part of a file as text, or how `restore_command` failed. */
   fetch(name: string): Promise<string | Miss>;
-  /** Names of segments and histories, as far as the tool for backups shows them. Null: none does. @throws {Error} if the storage cannot be read. */
+  /**
+   * Lists the segments and history files as far as the backup tool can show them. Null if the tool cannot
+   * list the archive.
+   * @throws {Error} if the storage cannot be read.
+   */
   readonly list: (() => Promise<readonly string[]>) | null;
 }
 
 const NEXT_FILES = 32;
 const STEPS_AHEAD_MAX = 2 ** 16;
-/** The last record of a full file usually ends in the next one. */
+/**
+ * How far before the end of the last segment replay may stop without suggesting damage. The last record of a
+ * full segment usually continues in the next one.
+ */
 const CUT_RECORD_BYTES_MAX = 2 ** 20;
-/** No archive has it, so its names show how the command says "not found". */
+/**
+ * A timeline number that no archive has. Requests for its files show how `restore_command` reports "not
+ * found".
+ */
 export const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
-/** Higher ones are the shell's, or those of `ssh` without a connection. */
+/** Higher exit codes come from the shell, or from `ssh` when it cannot connect. */
 const EXIT_CODE_MAX = 125;
 
 /**
- * After the last file that was replayed: each of the next ones, and then ever fewer. Without a listing they are so close that a gap shows if
- * the archive goes on for an eighth of its length.
+ * Returns the distances, in segments after the last replayed one, at which the archive is probed: each of the
+ * first `NEXT_FILES`, and then at growing intervals. Without a listing the probes are dense enough to detect
+ * a gap if the archive continues after it for an eighth of the gap's length.
  */
 function stepsAhead({ list }: Archive): readonly number[] {
   const steps: number[] = [];
@@ -39,7 +57,10 @@ function stepsAhead({ list }: Archive): readonly number[] {
   return steps;
 }
 
-/** The timelines from `first` on, oldest first. @param known a number that the cluster has used. */
+/**
+ * Returns the archive's timelines from `first` on, oldest first.
+ * @param known a timeline number that the cluster is known to have used.
+ */
 export async function timelinesIn(
   archive: Archive,
   first: TimelineId,
@@ -57,7 +78,10 @@ export async function timelinesIn(
   }
 }
 
-/** The timelines that went on after the history had left them, as after a restore. After a failover the old one ends there. */
+/**
+ * Returns the ancestor timelines that continue in the archive beyond the point where this history branched
+ * off, as happens after a restore. After a failover the old timeline ends at that point.
+ */
 export async function timelinesThatWentOn(
   archive: Archive,
   { ancestors }: Lineage,
@@ -71,35 +95,39 @@ export async function timelinesThatWentOn(
   return found;
 }
 
-/** What a recovery has read, and where it ended. */
+/** The highest WAL file that a recovery has restored, and the LSN at which replay ended. */
 export interface Replayed {
   readonly highestWal: string | null;
   readonly endLsn: Lsn;
 }
 
-/** Why an end is not known to be the archive's. */
+/** A reason to doubt that recovery has reached the end of the archive. */
 export interface Doubt {
   readonly why: string;
-  /** What `restore_command` printed. It may contain a key. */
+  /** The output of `restore_command`, which may contain a secret key. */
   readonly said?: string;
-  /** The file after the last one that was replayed, which the archive returns now. */
+  /** The file after the last replayed one, if the archive returns it now. */
   readonly lateWal?: string;
 }
 
-/** The highest that has a history file, and the highest that the cluster is known to have used. */
+/**
+ * `highest` is the highest timeline with a history file in the archive. `taken` is the highest number that
+ * the cluster is known to have used.
+ */
 interface Timelines {
   readonly highest: TimelineId;
   readonly taken: TimelineId;
 }
 
-/** A file that must not exist, and what it shows if it does. */
+/** The name of a file that must not be in the archive, and the problem to report if it is. */
 type Probe = readonly [name: string, why: string];
 
 /**
- * To PostgreSQL a file that is missing, damaged or out of reach is the end. Here it is the end only if the archive answers before and after
- * the search, says "not found" of each later name, and lists none.
+ * Checks that replay ended at the end of the archive. PostgreSQL takes any missing, damaged or unreachable
+ * file for the end. This check accepts the end only if the archive responds before and after the probes,
+ * reports "not found" for each later file that is probed, and lists no later file.
  *
- * @returns null if it is the end.
+ * @returns null if replay ended at the end of the archive.
  */
 export async function whyNotTheEnd(
   archive: Archive,
@@ -113,7 +141,7 @@ export async function whyNotTheEnd(
   if (last === null) return { why: "restore_command returned no WAL" };
   const ended = `replay ended at ${formatLsn(endLsn)}`;
   const stepped = (steps: number) => (last.startLsn + steps * segmentBytes) as Lsn;
-  // The file in which a timeline begins has that timeline's name.
+  // The segment in which a timeline starts has the new timeline's name.
   const nameAt = (lsn: Lsn) => {
     const { timeline } = history.ancestors.find((each) => lsn + segmentBytes <= each.endLsn) ?? history;
     return segmentName(timeline, lsn, segmentBytes);
@@ -147,7 +175,8 @@ export async function whyNotTheEnd(
     (await whyNotAbsent(archive, probes)) ??
     (await whyListed(archive, isUnread, ended)) ??
     (await whyAway(archive, last.name));
-  // While a server archives, any of the checks may meet a new file.
+  // If a server is still archiving, any of the checks may have found a new file. So the next segment is
+  // requested once more.
   if (doubt !== null && typeof (await archive.fetch(next)) === "string")
     return { why: late(next)[1], lateWal: next };
   const beginLsn = (history.ancestors.at(-1)?.endLsn ?? 0) as Lsn;
@@ -157,7 +186,10 @@ export async function whyNotTheEnd(
   };
 }
 
-/** For a recovery that has reached its target: a timeline that was not seen may have that moment too, and its number is taken. */
+/**
+ * Checks that the archive has no timeline above the highest known one, after a recovery that has reached its
+ * target. A timeline that was overlooked may also contain the target, and its number is already taken.
+ */
 export async function whyMoreTimelines(archive: Archive, timelines: Timelines): Promise<Doubt | null> {
   const seen = `timeline ${timelines.highest} was assumed to be the newest`;
   const probes = laterHistories(timelines).map(
@@ -169,14 +201,21 @@ export async function whyMoreTimelines(archive: Archive, timelines: Timelines): 
   );
 }
 
-/** The search for timelines before the replay may have met an archive that was away, or files that cannot be read. */
+/**
+ * Returns the names of the history files above the highest known timeline. They are probed again, because the
+ * archive may have been unavailable or the files unreadable during the search for timelines before the
+ * replay.
+ */
 function laterHistories({ highest, taken }: Timelines): readonly string[] {
   return Array.from({ length: taken - highest + NUMBERS_SKIPPED_MAX }, (_, index) =>
     historyFileName((highest + 1 + index) as TimelineId),
   );
 }
 
-/** Storage that is not mounted says "not found" of every name. */
+/**
+ * Checks that the archive still returns a file that it has returned before. Storage that is not mounted
+ * reports "not found" for every name.
+ */
 async function whyAway(archive: Archive, known: string): Promise<Doubt | null> {
   const answer = await archive.fetch(known);
   if (typeof answer === "string") return null;
@@ -199,13 +238,20 @@ async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise
   return null;
 }
 
-/** `cp` has one exit code for all failures, and only its words differ. pgBackRest has 1 for "not found" alone. */
+/**
+ * Checks whether a failure of `restore_command` looks like `absent`, its result for a file that certainly
+ * does not exist. Both the exit code and the output must match: `cp` has one exit code for all failures,
+ * whereas pgBackRest exits with 1 only for "not found".
+ */
 export function isNotFound({ exitCode, said }: Miss, absent: string | Miss): boolean {
   if (typeof absent === "string" || exitCode === null || exitCode > EXIT_CODE_MAX) return false;
   return exitCode === absent.exitCode && shapeOf(said) === shapeOf(absent.said);
 }
 
-/** Without names, times and ids, which have digits. A status of HTTP stays. */
+/**
+ * Removes the words with digits, such as file names, times and ids, from a command's output. HTTP error
+ * statuses are retained.
+ */
 function shapeOf(said: string): string {
   return said
     .split(/\s+/)
@@ -217,7 +263,10 @@ function endOf({ exitCode }: Miss): string {
   return exitCode === null ? "hangs or is killed" : `ends with exit code ${exitCode}`;
 }
 
-/** The newest segment in the listing. Null: there is none, or no listing; one that fails is a doubt of the checks above. */
+/**
+ * Returns the newest segment in the archive's listing. Returns null if there is no segment or no listing, or
+ * if the listing fails, which `whyListed` reports.
+ */
 export async function newestListed({ list, segmentBytes }: Archive): Promise<string | null> {
   const [listed] = await Promise.allSettled([list?.()]);
   const names = listed.status === "fulfilled" ? (listed.value ?? []) : [];

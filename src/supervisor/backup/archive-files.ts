@@ -1,4 +1,7 @@
-/** Single files of the archive, through the cluster's two commands: whether it has one, and giving it one in PostgreSQL's place. */
+/**
+ * Works on single files of the archive through the cluster's `restore_command` and `archive_command`. It
+ * checks whether the archive has a file, and archives a file in place of PostgreSQL's archiver.
+ */
 import { existsSync, readFileSync, rmSync, statSync } from "node:fs";
 import { copyFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -33,7 +36,10 @@ interface System extends WalForm {
   readonly systemIdentifier: string;
 }
 
-/** PostgreSQL leaves directories in `pg_wal` alone. Tools for backups take a file's name from its path. */
+/**
+ * The directory for the copy of a WAL file that is archived again. PostgreSQL ignores subdirectories of
+ * `pg_wal`. The copy needs its original name, because backup tools take a file's name from its path.
+ */
 const OFFERED = "pg_wal/guacamole-offered";
 
 export class ArchiveFiles {
@@ -46,9 +52,10 @@ export class ArchiveFiles {
   }
 
   /**
-   * Fetches a file from the archive, and compares it with the one here.
+   * Fetches a file from the archive, and compares it with the local file. `cut-short` means that the archive
+   * has only the first part of the file.
    *
-   * @param path of the one here, in the data directory.
+   * @param path the path of the local file, relative to the data directory.
    */
   ask(request: Fetch, path = `pg_wal/${request.wal}`): Promise<ArchiveAnswer | "cut-short"> {
     const { wal } = request;
@@ -56,23 +63,30 @@ export class ArchiveFiles {
     return this.#withFetched(request, (fetched, system) => {
       if (fetched === null) return "absent";
       const own = join(dataDirectory, path);
-      // Histories are never removed, so this one is of a timeline that this server was never on.
+      // PostgreSQL never removes history files, so this file belongs to a timeline that this server was never
+      // on.
       if (wal.endsWith(".history") && !existsSync(own)) return "other";
-      // A primary that was passed over has come back. Recoveries read of its timeline in the history of the next one.
+      // The archive has a placeholder, because this server's timeline was skipped while the server was lost
+      // as a primary. That does no harm, since recoveries learn of that timeline from the history file of the
+      // next one.
       if (
         isPlaceholder(fetched) &&
         wal.endsWith(".history") &&
         timelineOfWal(wal) < (newestHistory(dataDirectory) ?? 0)
       )
         return "same";
-      // A recovery refuses a short file, also if only the zeros after a switch are missing.
+      // The sizes must match, because a recovery refuses a short file even if only the zeros after a WAL
+      // switch are missing.
       if (statSync(own).size === statSync(fetched).size && compareWalFiles(own, fetched, wal, system))
         return "same";
       return isBeginningOf(fetched, own) ? "cut-short" : "other";
     });
   }
 
-  /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
+  /**
+   * Fetches a file and validates it without a local copy. Returns what is wrong, or null if the archive
+   * returned that file of this cluster.
+   */
   check({ ancestors, ...request }: Omit<SupervisorRequest<"check-wal">, "kind">): Promise<string | null> {
     return this.#withFetched(request, (fetched, system) =>
       fetched === null
@@ -82,31 +96,38 @@ export class ArchiveFiles {
   }
 
   /**
-   * Archives a file, unless the archive has other contents under its name. The result is what `restore_command` returns afterwards.
+   * Archives a file, unless the archive already has it or has different contents under its name. The result
+   * reflects what `restore_command` returns afterwards.
    *
-   * @param path in the data directory. PostgreSQL must not use that file again meanwhile.
-   * @param prepare runs before `archive_command`, if that runs.
+   * @param path the file's path relative to the data directory. PostgreSQL must not recycle the file during
+   * the call.
+   * @param prepare is called before `archive_command`, if that command is run.
    */
   async offer(request: Offer, path: string, prepare = () => {}): Promise<OfferResult> {
     const { wal } = request;
     const { paths, log } = this.#options;
     const before = await this.ask(request, path);
     if (before === "same" || before === "other") return before;
-    // The plain copy refuses the torn file that it has left itself. Its text names the directory, so guacamole's own archiving can replace that.
+    // An `archive_command` that is a plain `cp` refuses to overwrite the torn file that it left itself. Its
+    // text names the archive directory, so `guacamole wal archive` can be used to replace the torn file.
     const directory = before === "cut-short" ? directoryOfPlainCopy(request.archiveCommand) : null;
     const archiveCommand =
       directory === null ? request.archiveCommand : directoryCommands(directory).archive_command;
     prepare();
     const { dataDirectory, postgresLogFile: logFile } = paths;
     const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, path, logFile });
-    // Also after a failure: another member may have been faster.
+    // The archive is checked even if the command failed, because another member may have archived the file
+    // first.
     const after = await this.ask(request, path);
     if (after === "same") log.info("supervisor.wal.archived", { wal, before });
     else log.warn("supervisor.wal.not-archived", { wal, after, failure });
     return after === "absent" ? "refused" : after;
   }
 
-  /** The same for a file in `pg_wal` that counts as archived, or that PostgreSQL's archiver cannot archive. */
+  /**
+   * Like `offer`, for a file in `pg_wal` that PostgreSQL considers archived, or that PostgreSQL's archiver
+   * cannot archive. A copy of the file is archived.
+   */
   async offerAgain(request: SupervisorRequest<"offer-wal">): Promise<OfferResult> {
     const { wal, ancestors } = request;
     const { dataDirectory } = this.#options.paths;
@@ -119,7 +140,8 @@ export class ArchiveFiles {
       if (!(await this.#isReached(request))) return "away";
       await rm(join(dataDirectory, OFFERED), { recursive: true, force: true });
       await mkdir(join(dataDirectory, OFFERED), { mode: 0o700 });
-      // A checkpoint may give the file another name at any moment, and then it is overwritten. So the copy counts if the name has outlasted it.
+      // A checkpoint may recycle the file at any moment, by renaming and later overwriting it. So the copy is
+      // valid only if the file still has its name after the copying.
       await unlessMissing(copyFile(own, copy));
       if (!existsSync(own) || !existsSync(copy) || isPlaceholder(copy)) return "not-here";
       const isWhole =
@@ -132,21 +154,27 @@ export class ArchiveFiles {
     }
   }
 
-  /** An archive that is not mounted on this host seems to lack everything, and the command would write below its mount point. */
+  /**
+   * Checks that the archive returns at least one of the files in `probes`. An archive that is not mounted on
+   * this host seems to lack every file, and `archive_command` would write into the bare mount point.
+   */
   async #isReached({ probes, ...request }: SupervisorRequest<"offer-wal">): Promise<boolean> {
     if (probes === undefined) return true;
     for (const wal of probes) if ((await this.check({ ...request, wal })) === null) return true;
     return false;
   }
 
-  /** The file is there only while `look` runs. Null in its place: the archive does not give it. */
+  /**
+   * Fetches a file to a temporary path, and passes that path to `look`, or null if the archive does not
+   * return the file. The file is removed afterwards.
+   */
   async #withFetched<T>(
     { wal, restoreCommand }: Fetch,
     look: (fetched: string | null, system: System) => T,
   ): Promise<T> {
     const { dataDirectory } = this.#options.paths;
     const system = await this.#system();
-    // PostgreSQL removes files of such names when it starts. Two questions may be open at once.
+    // PostgreSQL removes `xlogtemp` files when it starts. The counter keeps concurrent requests apart.
     this.#fetchCount += 1;
     const path = `pg_wal/xlogtemp.${process.pid}${String(this.#fetchCount).padStart(8, "0")}`;
     const fetched = join(dataDirectory, path);
@@ -166,7 +194,10 @@ export class ArchiveFiles {
   }
 }
 
-/** Null: the file is the one of that name on the history with these ancestors, and whole. */
+/**
+ * Returns why the file is not the complete WAL file of that name on the history with these ancestors, or null
+ * if it is.
+ */
 function whyNotWal(file: string, wal: string, ancestors: readonly Ancestor[], system: System): string | null {
   const segment = parseWalSegment(wal, system.segmentBytes);
   if (segment !== null) return whyNotSegment(file, segment, system.systemIdentifier, null, system);

@@ -1,4 +1,4 @@
-/** What the supervisor needs of a tool for backups. */
+/** The interface through which the supervisor uses a backup tool. */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -10,49 +10,54 @@ import type { Programs } from "../programs.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface BackupDriver {
-  /** Where the backups are, for people. With `pg_basebackup` it is their directory. */
+  /**
+   * A description of where the backups are, for messages. With `pg_basebackup` it is the path of the backup
+   * directory.
+   */
   readonly place: string;
   /**
-   * The complete backups, oldest first.
+   * Lists the complete backups, oldest first.
    *
-   * @param paths the member's, whose tablespaces a backup may lack.
-   * @param onDamaged hears of each that is left out because it cannot be told what it is.
+   * @param paths the member's paths, which are used to find tablespaces that a backup lacks.
+   * @param onDamaged is called for each entry that is left out because it cannot be identified as a backup.
    * @throws {Error} with the reason if the storage is missing or cannot be read.
    */
   list(paths: StatePaths, onDamaged?: (entry: DamagedEntry) => void): Promise<readonly Backup[]>;
   /**
-   * The storage may hang, so nothing synchronous touches it.
+   * Takes a backup. The storage may hang, so implementations must not access it with synchronous calls.
    *
    * @returns the name of the complete backup.
-   * @throws {Error} with the reason, after it has removed what it wrote.
+   * @throws {Error} with the reason, after removing what was written.
    */
   make(job: BackupJob): Promise<string>;
 }
 
 export interface BackupJob {
-  /** Made of the time and the member. A tool may choose another. */
+  /** The proposed name, built from the time and the member's name. The tool may choose another name. */
   readonly name: string;
   readonly member: string;
   readonly startedAtMs: number;
   readonly type: BackupType;
-  /** Backups on whose files a rehearsal has failed. */
+  /**
+   * The names of the backups on whose files a restore test has failed. The new backup must not build on them.
+   */
   readonly unsound?: readonly string[] | undefined;
   readonly operationId: string | undefined;
-  /** It lies in the data directory while the tool runs. */
+  /** The encrypted cluster state, which is stored in the data directory while the tool runs. */
   readonly state?: SealedState | undefined;
   readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;
-  /** Whether the server still runs that ran at the request. */
+  /** Returns whether the postmaster that was running when the backup was requested is still running. */
   readonly isSameServer: () => boolean;
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly signal: AbortSignal;
-  /** Nothing is known to stand in the way, and the copy begins under this name. */
+  /** Called with the backup's name when the preliminary checks have passed and copying starts. */
   readonly onBegun: (name: string) => void;
-  /** Also without a change: it shows that the tool is alive. */
+  /** Called even if the numbers have not changed, because each call shows that the tool is alive. */
   readonly onProgress: (progress: BackupProgress) => void;
-  /** A sentence for the result. */
+  /** Called with a sentence to add to the backup's result. */
   readonly onRemark: (remark: string) => void;
-  /** From now on the backup is given up before it fills the disk of this directory. */
+  /** After this call, the backup is aborted before it fills the disk of `directory`. */
   readonly keepRoomIn: (directory: string) => void;
   readonly clock: Clock;
   readonly log: Log;

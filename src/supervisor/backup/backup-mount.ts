@@ -1,4 +1,7 @@
-/** A mount point without its disk looks like any directory. So each host notes the mount on which it has seen its backups. */
+/**
+ * Detects that the disk of the backup directory is not mounted. A mount point without its disk looks like any
+ * other directory, so each host records the mount point on which it has seen its backups.
+ */
 import { realpath } from "node:fs/promises";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { BackupPlace } from "../../cluster/backup/expiry.ts";
@@ -6,13 +9,16 @@ import { writeDurably } from "../../disk/durable-file.ts";
 import { mountPointOf } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 
-/** @throws {Error} if the directory is missing. */
+/** Returns the directory's real path and its mount point. @throws {Error} if the directory is missing. */
 export async function placeOf(path: string): Promise<BackupPlace> {
   const directory = await realpath(path);
   return { directory, mountPoint: mountPointOf(directory) };
 }
 
-/** @throws {Error} if the directory was on a disk that is not mounted now. */
+/**
+ * Compares the directory's mount point with the one recorded in `file`, and updates the record.
+ * @throws {Error} if the directory was on a disk that is not mounted now, or if the record cannot be read.
+ */
 export async function requireMounted(file: string, directory: string): Promise<void> {
   const now = await placeOf(directory);
   const read = readJson(file);

@@ -1,4 +1,7 @@
-/** A backup never takes the last room of a disk that the cluster needs: that of its data, its WAL or its archive. */
+/**
+ * Free space checks for backups. A backup must never fill a disk that the cluster needs for its data, its WAL
+ * or its archive.
+ */
 
 import { access, constants, lstat, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,10 +13,12 @@ import { tablespacesOf } from "../../postgres/tablespaces.ts";
 const MEGABYTE = 2 ** 20;
 const [RESERVE_SHARE, RESERVE_MIN, RESERVE_MAX] = [0.05, 64 * MEGABYTE, 4_096 * MEGABYTE];
 
-/** Why the disk of this directory cannot take so many bytes more, and keep its reserve. Null: it can. */
+/**
+ * Returns why the disk of `directory` cannot take `bytes` more and still keep its reserve, or null if it can.
+ */
 export async function whyNoRoom(directory: string, bytes: number): Promise<string | null> {
   const { bavail, blocks, bsize } = await statfs(directory);
-  // Some storage on the network says nothing of its size.
+  // Some network storage does not report its size.
   if (blocks === 0) return null;
   const reserve = Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, RESERVE_SHARE * blocks * bsize));
   if (bavail * bsize >= bytes + reserve) return null;
@@ -21,7 +26,10 @@ export async function whyNoRoom(directory: string, bytes: number): Promise<strin
   return `there is not enough free space in ${directory}: ${needed}${renderBytes(bavail * bsize)} are free, and ${renderBytes(reserve)} must stay free for the cluster. Remove old backups, or make that disk larger`;
 }
 
-/** @param walDirectory the archive. Null: it may be anywhere. */
+/**
+ * Checks whether `directory` may be on the same disk as the data, the WAL, a tablespace or the archive.
+ * @param walDirectory the archive directory, or null if the archive's location is unknown.
+ */
 export async function mayShareDisk(
   directory: string,
   dataDirectory: string,
@@ -35,12 +43,12 @@ export async function mayShareDisk(
     ...tablespacesOf(dataDirectory),
     walDirectory,
   ];
-  // One that is not there now may be on any disk.
+  // A directory that cannot be examined now may be on any disk, so it is assumed to share this one.
   for (const place of places) if ((await stat(place).catch(() => ({ dev }))).dev === dev) return true;
   return false;
 }
 
-/** What a base backup copies: the data with its tablespaces, and without its WAL. */
+/** Returns the size of what a base backup copies: the data directory and its tablespaces, without the WAL. */
 export async function bytesToCopy(dataDirectory: string): Promise<number> {
   const wal = join(dataDirectory, "pg_wal");
   let bytes = (await lstat(wal)).isSymbolicLink() ? 0 : -(await bytesIn(wal));
@@ -48,7 +56,7 @@ export async function bytesToCopy(dataDirectory: string): Promise<number> {
   return Math.max(0, bytes);
 }
 
-/** @throws {Error} with the reason. */
+/** Checks that PostgreSQL's system user can write to the directory. @throws {Error} with the reason. */
 export async function requireWritable(directory: string): Promise<void> {
   try {
     await access(directory, constants.W_OK | constants.X_OK);

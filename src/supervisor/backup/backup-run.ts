@@ -1,4 +1,7 @@
-/** One backup from its request to its end, and the reasons for which it is given up. */
+/**
+ * Runs one backup from its request to its end. The backup is aborted if its disk runs low, if the server
+ * stops or is promoted during the copy, or if the tool makes no progress.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BackupProgress } from "../../cluster/backup/backup.ts";
@@ -9,11 +12,17 @@ import { withStateFile } from "./state-file.ts";
 export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "onRemark" | "keepRoomIn">;
 
 const LOOK_MS = 200;
-/** Longer than a checkpoint or the copy of one file takes, and shorter than the leader waits for news. */
+/**
+ * How long a backup may make no progress. The limit is longer than a checkpoint or the copy of one file
+ * takes, and shorter than the leader waits for an update.
+ */
 const STILL_MS_MAX = 20 * 60_000;
-/** Syncing and checking a copy show no progress, and take time in proportion to it. */
+/**
+ * Syncing and verifying a copy report no progress, and take time in proportion to its size. They may take
+ * this multiple of the time that copying took.
+ */
 const CHECK_PER_COPY = 4;
-/** For so long after it is given up, the end of a backup waits for its removal. */
+/** How long an aborted backup waits for its files to be removed, before its failure is reported. */
 const REMOVAL_MS_MAX = 45_000;
 
 export class BackupRun {
@@ -26,11 +35,11 @@ export class BackupRun {
   #name: string;
   #progress: BackupProgress = { doneBytes: null, totalBytes: null };
   #end: { readonly problem: string | null } | null = null;
-  /** Resolves when the backup has an end, and its tool no longer waits for a storage that hangs. */
+  /** Resolves when the backup has a result, and its tool is no longer blocked by hanging storage. */
   readonly idle: Promise<unknown>;
   readonly remarks: string[] = [];
 
-  /** @param ready the tool runs after this. */
+  /** Starts the backup. @param ready the tool is started only after this promise has resolved. */
   constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>, stop: AbortController) {
     this.#order = order;
     this.#stop = stop;
@@ -54,22 +63,25 @@ export class BackupRun {
     return this.#progress;
   }
 
-  /** Null: it runs. */
+  /** The result of the backup, or null while it is running. */
   get end(): { readonly problem: string | null } | null {
     return this.#end;
   }
 
-  /** Resolves when the copy begins, or at the end. */
+  /** Resolves when copying starts, or when the backup ends without having started. */
   get begun(): Promise<void> {
     return this.#begun.promise;
   }
 
-  /** The first reason stays. */
+  /** Aborts the backup. If it is called more than once, the first reason is reported. */
   #giveUp(why: string): void {
     this.#stop.abort(new Error(why));
   }
 
-  /** PostgreSQL refuses such a backup only at its end, which may be hours away. */
+  /**
+   * Aborts the backup after a stop or promotion of the server, unless copying is complete. PostgreSQL would
+   * refuse the backup only at its end, which may be hours away.
+   */
   noteServerChange(what: string): void {
     if (!this.#isCopied) this.#giveUp(`${what} during the backup`);
   }
@@ -124,7 +136,8 @@ export class BackupRun {
 
   async #watch(): Promise<void> {
     const { clock, log, isSameServer } = this.#order;
-    // That disk may hang: then one look waits for it.
+    // The disk may hang, so at most one free space check is pending at a time. After a check has failed with
+    // an error, no further check is made.
     let isLooking = false;
     const checkRoom = async (directory: string) => {
       isLooking = true;

@@ -1,4 +1,4 @@
-/** Makes and lists backups with the host's tool. */
+/** Takes and lists backups with the backup tool that is configured on this host. */
 
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
@@ -14,22 +14,27 @@ import { basebackupDriver, removeLastIfUnfinished } from "./basebackup-driver.ts
 import { pgbackrestDriver } from "./pgbackrest-driver.ts";
 import { removeStateFiles } from "./state-file.ts";
 
-/** For so long a request waits to hear that its backup cannot begin. A later reason is in the report. */
+/**
+ * How long a request waits to learn that its backup cannot start. A later failure appears only in the report.
+ */
 const REFUSAL_MS_MAX = 4_000;
 
 function driverOf(tool: BackupTool): BackupDriver {
   return tool.kind === "pg_basebackup" ? basebackupDriver(tool) : pgbackrestDriver(tool);
 }
 
-/** As `BackupDriver.list`. It reads the storage anew. */
+/** Lists the complete backups, oldest first. Each call reads the storage again. */
 export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readonly Backup[]> {
   return driverOf(tool).list(paths);
 }
 
-/** Makes backups, one at a time, and beside all other work: nothing waits for one. */
+/** Takes backups one at a time, in the background. No other work of the supervisor waits for a backup. */
 export class Backups {
   readonly #parts: Parts;
-  /** Its record is the last backup, once complete: a new supervisor may come before the leader has asked. */
+  /**
+   * The job's record holds the last backup once it is complete, because the supervisor may be replaced before
+   * the leader has asked for the result.
+   */
   readonly #job: HostJob<NonNullable<BackupReport["begun"]>>;
   #last: BackupRun | null = null;
   #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
@@ -40,7 +45,10 @@ export class Backups {
     this.#job = parts.jobs.add("backup", () => this.#recover());
   }
 
-  /** Removes a backup that an earlier supervisor left unfinished. Only the next backup waits for that storage. */
+  /**
+   * Removes a backup that an earlier supervisor left unfinished. The storage may hang, so only the next
+   * backup waits for the removal.
+   */
   #recover(): void {
     const { paths, log } = this.#parts;
     this.#recovered = removeLastIfUnfinished(paths, log);
@@ -52,7 +60,7 @@ export class Backups {
   }
 
   async report(tool: BackupTool): Promise<BackupReport> {
-    // That storage may hang: then one list waits for it, and no other work.
+    // The storage may hang, so concurrent requests share one pending listing, and no other work waits for it.
     this.#listing ??= this.#list(tool).finally(() => {
       this.#listing = null;
     });
@@ -60,7 +68,7 @@ export class Backups {
     return { ...this.progress(tool), ...listed, running: this.#running ?? running };
   }
 
-  /** A report without backups. The storage is not asked. */
+  /** Returns a report with an empty list of backups, without accessing the storage. */
   progress(tool: BackupTool): BackupReport {
     const begun = this.#begun;
     return {
@@ -84,7 +92,10 @@ export class Backups {
     return last?.end === null ? { name: last.name, ...last.progress } : null;
   }
 
-  /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
+  /**
+   * A backup that completes during the listing may be missing from the list, so it is still reported as
+   * running.
+   */
   async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running" | "damaged">> {
     const running = this.#running;
     const damaged: DamagedEntry[] = [];
@@ -96,7 +107,10 @@ export class Backups {
     this.#last?.noteServerChange("this member became primary");
   }
 
-  /** @throws {RequestRefused} if the backup cannot begin. */
+  /**
+   * Starts a backup, unless the request repeats an earlier one.
+   * @throws {RequestRefused} if the backup cannot start.
+   */
   async begin({ member, operationId, ...question }: SupervisorRequest<"make-backup">): Promise<void> {
     const tool = toolIn(question);
     const driver = driverOf(tool);
@@ -119,7 +133,7 @@ export class Backups {
       server,
       isSameServer: () => postmaster.running?.pid === pid,
     };
-    // pgBackRest refuses a backup during its `expire`.
+    // pgBackRest refuses to take a backup while its `expire` is running.
     const ready = this.#recovered.then(() => (tool.kind === "pgbackrest" ? jobs.ended("expiry") : undefined));
     this.#job.start(operationId, async (stop) => {
       this.#last = new BackupRun(driver, { ...order, paths, installation, clock, log }, ready, stop);

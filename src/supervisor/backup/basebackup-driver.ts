@@ -1,4 +1,7 @@
-/** Full backups by `pg_basebackup`, in a directory that the host's owner names: each with a file beside it that says what it is. */
+/**
+ * Takes and lists full backups with `pg_basebackup`, in a directory that the host's administrator has
+ * configured. Each backup is a subdirectory, with a JSON description file next to it.
+ */
 import {
   chmod,
   constants,
@@ -45,7 +48,10 @@ export function basebackupDriver(tool: PgBasebackup): BackupDriver {
   };
 }
 
-/** Only what was recorded here is removed: other hosts write to that directory, too. Never rejects. */
+/**
+ * Removes the backup at `path`, or else the last one that this host recorded as started, if it is unfinished.
+ * Nothing else is removed, because other hosts write to the same directory. Never rejects.
+ */
 export async function removeLastIfUnfinished(paths: StatePaths, log: Log, path?: string): Promise<void> {
   try {
     const begun = path === undefined ? readJson(paths.begunBackupFile) : ok(path);
@@ -63,9 +69,10 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
   if (obstacle !== null) throw new Error(obstacle);
   await requireWritable(directory);
   await requireMounted(paths.backupMountFile, directory);
-  // Once more: the storage may not have been mounted when this supervisor started.
+  // The removal is repeated, because the storage may not have been mounted when this supervisor started.
   await removeLastIfUnfinished(paths, log);
-  // A disk of its own may compress, and is left to say when it is full.
+  // Free space is not checked on a disk that only holds backups. That disk may compress data, and reports by
+  // itself when it is full.
   if (await mayShareDisk(directory, paths.dataDirectory, walDirectory)) {
     const lack = await whyNoRoom(directory, await bytesToCopy(paths.dataDirectory));
     if (lack !== null) throw new Error(lack);
@@ -99,7 +106,8 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
       bytes,
       endedAtMs: clock.wallMs(),
     };
-    // First: a backup without it would never be listed.
+    // The description is written before the rename, because a backup without a description would never be
+    // listed.
     await writeFile(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`, { mode: 0o600 });
     for (const each of [`${path}${DESCRIPTION}`, directory]) await syncPath(each);
     job.signal.throwIfAborted();
@@ -107,12 +115,15 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
     await syncPath(directory);
     return name;
   } finally {
-    // It does not hide why the backup has failed.
+    // This call never throws, so it cannot hide the reason why the backup failed.
     await removeLastIfUnfinished(paths, log, path);
   }
 }
 
-/** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */
+/**
+ * Creates the `.incomplete` directory of a new backup.
+ * @returns the backup's name, which has a number appended if another backup already has the requested name.
+ */
 async function reserveName(directory: string, wanted: string, dataDirectory: string): Promise<string> {
   const isForGroup = ((await stat(dataDirectory)).mode & constants.S_IRGRP) !== 0;
   for (let number = 1; ; number += 1) {
@@ -126,20 +137,25 @@ async function reserveName(directory: string, wanted: string, dataDirectory: str
       throw error;
     }
     if (isForGroup) await chmod(target, ((await stat(target)).mode & 0o7000) | 0o750);
-    // Only now: until then another backup could get this name.
+    // This check must follow the `mkdir`, because until then another backup could still get this name.
     if (!(await exists(path))) return name;
     await rmdir(target);
   }
 }
 
-/** A complete backup has no such directory any more, and stays. */
+/**
+ * Removes an unfinished backup and its description. A complete backup has no `.incomplete` directory, and is
+ * not touched.
+ */
 async function removeUnfinished(path: string): Promise<void> {
   if (!(await exists(`${path}${INCOMPLETE}`))) return;
   if (!(await exists(path))) await rm(`${path}${DESCRIPTION}`, { force: true });
   await rm(`${path}${INCOMPLETE}`, { recursive: true, force: true });
 }
 
-/** The complete backups in a directory, oldest first. A file without its backup says nothing. */
+/**
+ * Lists the complete backups in a directory, oldest first. A description file without its backup is ignored.
+ */
 async function listBackups(
   directory: string,
   paths: StatePaths,
@@ -151,11 +167,13 @@ async function listBackups(
     (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
   );
   const backups: Backup[] = [];
-  // One by one: a storage that hangs keeps a thread for each, and this process has few.
+  // The backups are read one at a time, because hanging storage blocks a thread for each pending read, and
+  // this process has few threads.
   for (const name of described.map((each) => each.slice(0, -DESCRIPTION.length))) {
     const read = await readBackup(join(directory, name), paths.dataDirectory);
     if (read.ok) backups.push(read.value);
-    // Other files may lie there, too.
+    // The directory may also contain unrelated files, so only entries named like guacamole's backups are
+    // reported as damaged.
     else if (OWN_NAME.test(name)) onDamaged?.({ name, why: read.error });
   }
   return backups.sort((one, other) => one.endedAtMs - other.endedAtMs);
@@ -168,12 +186,15 @@ function unreadable(directory: string, error: unknown): never {
   throw new Error(`${directory} cannot be read, and may not be mounted: ${messageOf(error)}`);
 }
 
-/** None where the directory is missing. */
+/** Lists a directory. Returns an empty list if the directory is missing. */
 async function namesIn(directory: string): Promise<readonly string[]> {
   return (await unlessMissing(readdir(directory))) ?? [];
 }
 
-/** The error says why it is none. */
+/**
+ * Reads a backup's description, and adds facts from the backup's files. The error gives the reason why the
+ * directory is not a valid backup.
+ */
 async function readBackup(directory: string, ownData: string): Promise<Result<Backup, string>> {
   const file = `${directory}${DESCRIPTION}`;
   const unreadable = err(`${file} does not describe a backup`);
@@ -181,7 +202,8 @@ async function readBackup(directory: string, ownData: string): Promise<Result<Ba
     const value = parseJson(await readFile(file, "utf8"));
     if (!isBackup(value)) return unreadable;
     const [end, systemIdentifier] = [await readBackupEnd(directory), await systemOf(directory)];
-    // Otherwise it would pass for another cluster's.
+    // Without this check, a backup with a damaged control file would be mistaken for another cluster's
+    // backup.
     if (systemIdentifier !== null && (value.systemIdentifier ?? systemIdentifier) !== systemIdentifier)
       return err(`its global/pg_control and ${file} name different system identifiers`);
     const [theirs, ours] = [
@@ -201,7 +223,10 @@ async function readBackup(directory: string, ownData: string): Promise<Result<Ba
   }
 }
 
-/** What a backup took when it was made: to measure one with many files on a share takes minutes. Null: it has no sound description. */
+/**
+ * Returns the size that the backup's description records, or null if there is no valid description. Measuring
+ * a backup with many files on a network share would take minutes.
+ */
 export async function describedBytes(directory: string): Promise<number | null> {
   const text = await unlessMissing(readFile(`${resolve(directory)}${DESCRIPTION}`, "utf8"));
   try {
@@ -213,7 +238,7 @@ export async function describedBytes(directory: string): Promise<number | null> 
   }
 }
 
-/** The control file begins with the system identifier. */
+/** Reads the system identifier, which is the first field of the control file. */
 async function systemOf(dataDirectory: string): Promise<string | null> {
   const first = await readHead(join(dataDirectory, "global", "pg_control"), 8);
   return first?.length === 8 ? String(first.readBigUInt64LE()) : null;

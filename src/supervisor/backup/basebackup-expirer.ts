@@ -1,4 +1,4 @@
-/** Removes backups of `pg_basebackup` from their directory, and WAL from `wal-dir`. */
+/** Removes expired `pg_basebackup` backups from the backup directory, and expired WAL from `wal-dir`. */
 import { readdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
@@ -8,14 +8,18 @@ import { readJson } from "../json-file.ts";
 import { placeOf } from "./backup-mount.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 
-/** Tells a directory whose last backup has expired from a mount point without its disk. */
+/**
+ * A marker file that distinguishes a directory whose last backup has expired from a mount point whose disk is
+ * not mounted.
+ */
 const EMPTIED = ".guacamole-emptied";
 
 export function basebackupExpirer(
   { directory, walDirectory }: PgBasebackup,
   { paths, systemIdentifier, signal }: Omit<ExpirerOptions, "log">,
 ): Expirer {
-  // With the system's identifier, because other clusters may share the directory.
+  // The suffix of a backup that is being removed includes the system identifier, because other clusters may
+  // share the directory.
   const ending = `.expired-${systemIdentifier}`;
   const wal = walDirectory === null ? null : new WalDirectory(walDirectory, systemIdentifier);
   const hasWrittenHere = () => {
@@ -28,7 +32,7 @@ export function basebackupExpirer(
   return {
     async describe(listed) {
       const names = new Set(await readdir(directory));
-      // One that somebody has renamed is theirs.
+      // A backup whose directory somebody has renamed is left to that person, and does not expire.
       const backups = listed.filter(({ name }) => names.has(name));
       const hasOwn = backups.some((each) => each.systemIdentifier === systemIdentifier);
       if (!hasOwn && !names.has(EMPTIED) && hasWrittenHere())
@@ -45,7 +49,8 @@ export function basebackupExpirer(
       };
     },
     async removeBackups(backups) {
-      // One step takes each out of the list, and out of the reach of a restore.
+      // A single rename removes each backup from the list and from the reach of restores, before its files
+      // are deleted.
       for (const { name } of backups)
         await rename(join(directory, name), join(directory, `${name}${ending}`));
       await syncPath(directory);

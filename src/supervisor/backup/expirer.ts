@@ -1,4 +1,4 @@
-/** What removes backups and WAL for one tool. */
+/** The interface through which the supervisor removes expired backups and WAL with one backup tool. */
 import type { Log } from "../../base/log.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupStore, WalCut } from "../../cluster/backup/expiry.ts";
@@ -6,17 +6,20 @@ import type { StatePaths } from "../state-directory.ts";
 
 export interface ExpirerOptions {
   readonly paths: StatePaths;
-  /** Nothing of another system is removed. */
+  /** The cluster's system identifier. Backups and WAL with another identifier are never removed. */
   readonly systemIdentifier: string;
   readonly signal: AbortSignal;
   readonly log: Log;
 }
 
-/** Each method throws an error that says why, also where the storage may be the wrong one. */
+/** Each method throws an error with the reason if it fails, and also if the storage may be the wrong one. */
 export interface Expirer {
-  /** @param listed by the tool's driver, just now. */
+  /**
+   * Describes the storage for the leader's retention decision.
+   * @param listed the backups that the tool's driver has just listed.
+   */
   describe(listed: readonly Backup[]): Promise<BackupStore>;
-  /** Also what an interrupted removal has left. */
+  /** Removes the given backups, and any files that an interrupted removal has left. */
   removeBackups(backups: readonly Backup[]): Promise<void>;
   hasOldWal(cut: WalCut): Promise<boolean>;
   removeOldWal(cut: WalCut): Promise<void>;

@@ -1,4 +1,7 @@
-/** Carries out the steps of a removal, one at a time, and beside all other work. The leader decides them (`agent/backup/retention-loop.ts`). */
+/**
+ * Carries out the steps that remove expired backups and WAL, one at a time and in the background. The leader
+ * decides the steps (`agent/backup/retention-loop.ts`).
+ */
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -20,7 +23,10 @@ import { basebackupExpirer } from "./basebackup-expirer.ts";
 import type { Expirer } from "./expirer.ts";
 import { pgbackrestExpirer } from "./pgbackrest-expirer.ts";
 
-/** A longer step goes on after its answer. */
+/**
+ * How long a request waits for its step. A step that takes longer continues after the request has been
+ * answered.
+ */
 const ANSWER_MS = 10_000;
 
 export class Expiring {
@@ -34,18 +40,22 @@ export class Expiring {
     this.#job = parts.jobs.add("expiry");
   }
 
-  /** @throws {RequestRefused} if the storage cannot be read, or may be the wrong one. */
+  /**
+   * Reports this host's backups, and the work that a removal must not disturb.
+   * @throws {RequestRefused} if the storage cannot be read, or may be the wrong one.
+   */
   async describe({ tool, systemIdentifier }: SupervisorRequest<"describe-storage">): Promise<StorageReport> {
     const { paths, installation } = this.#parts;
-    // Before the list, too: a step that ends meanwhile may not show in it.
+    // The job is also checked before the listing, because a step that ends during the listing may not be
+    // reflected in it.
     const wasRemoving = this.#job.isRunning;
-    // That storage may hang: then one list waits for it.
+    // The storage may hang, so concurrent requests share one pending listing.
     if (tool !== null)
       this.#listing ??= this.#list(tool, systemIdentifier).finally(() => {
         this.#listing = null;
       });
     const store = tool === null ? null : await refusing(this.#listing);
-    // Read anew: a standby's restartpoints move it.
+    // The control file is read again each time, because a standby's restartpoints advance the redo LSN.
     const control = await readControlData(installation.binDirectory, paths.dataDirectory);
     const data = control.ok && control.value.systemIdentifier === systemIdentifier ? control.value : null;
     return {
@@ -56,7 +66,11 @@ export class Expiring {
     };
   }
 
-  /** @throws {RequestRefused} with the reason. */
+  /**
+   * Carries out one step. The result has `isPutOff` if other work prevents the step, or if the step is still
+   * running.
+   * @throws {RequestRefused} with the reason if the step fails.
+   */
   async take({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
     if (step.kind === "look-at-wal")
       return { hasOldWal: await refusing(this.#hasOldWal(tool, systemIdentifier, step.cut)) };
@@ -65,7 +79,8 @@ export class Expiring {
       try {
         return await this.#remove(tool, systemIdentifier, step, signal);
       } finally {
-        // A list from before would show what is gone.
+        // The step ends only after pending listings and checks, because they could still show files that it
+        // has removed.
         await Promise.allSettled([this.#listing, this.#look?.hasOldWal]);
       }
     });
@@ -76,7 +91,10 @@ export class Expiring {
     return (await refusing(Promise.race([removing, clock.sleep(ANSWER_MS)]))) ?? { isPutOff: true };
   }
 
-  /** One look after the other, since that storage may hang. Whoever asks again joins the one that runs. */
+  /**
+   * Checks for WAL before the cut. The checks run one after the other, because the storage may hang. A
+   * repeated request for the same cut shares the pending check.
+   */
   #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalCut): Promise<boolean> {
     if (this.#look !== null && isSameJson(this.#look.cut, cut)) return this.#look.hasOldWal;
     const hasOldWal: Promise<boolean> = Promise.allSettled([this.#look?.hasOldWal])
@@ -109,13 +127,16 @@ export class Expiring {
     return {};
   }
 
-  /** A backup of `pg_basebackup` has a directory and WAL of its own, so no removal disturbs it. */
+  /**
+   * Returns the running job that a removal must not disturb, or null. A running `pg_basebackup` is not such a
+   * job, because it has its own directory and WAL.
+   */
   #work(tool: BackupTool | null): StorageReport["work"] {
     const { jobs } = this.#parts;
     const holder =
       jobs.holderOf("backups") ?? (tool?.kind === "pgbackrest" ? jobs.holderOf("repository") : null);
     if (holder == null) return null;
-    // Leaders know only these three words.
+    // Leaders know only the values `restore`, `clone` and `backup`.
     return holder.kind === "restore" || holder.kind === "clone" ? holder.kind : "backup";
   }
 
@@ -132,7 +153,10 @@ export class Expiring {
   }
 }
 
-/** Trouble with the storage is an answer, and no fault of the supervisor. */
+/**
+ * Turns an error into a refusal of the request, because a problem with the storage is a normal answer and not
+ * a failure of the supervisor.
+ */
 async function refusing<Value>(work: Value): Promise<Awaited<Value>> {
   try {
     return await work;

@@ -1,9 +1,11 @@
 /**
- * Brings WAL that the primary has removed from the archive, for a standby that was away for long.
+ * Fetches WAL from the archive for a standby that was away for so long that the primary has removed that WAL.
  *
- * PostgreSQL's own `restore_command` would do that at any moment, also after a pledge to receive nothing more. Here the files are brought
- * beside the WAL first, and are put in place while no server runs and no pledge of the epoch was given. The next start replays them as WAL
- * that the server had, and its position counts only after that (F1, F3, F12).
+ * PostgreSQL's `restore_command` cannot be used for this, because it would fetch WAL at any moment, even
+ * after the standby has pledged to accept no more. Instead the files are first fetched into a staging
+ * directory. They are moved into `pg_wal` only while no server is running and no pledge was given for the
+ * epoch. The next start replays them like WAL that the server already had, and the standby's position is
+ * trusted only after that (invariants F1, F3 and F12 in `roadmap/0002-failover.md`).
  */
 import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -24,7 +26,10 @@ import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
 
 const PHASE = "fetching WAL from the archive";
-/** In `pg_wal`, so that the files only have to be renamed. PostgreSQL leaves directories there alone. */
+/**
+ * The staging directory is inside `pg_wal`, so that the files only have to be renamed. PostgreSQL ignores
+ * subdirectories of `pg_wal`.
+ */
 const PLACE = "guacamole-fetched";
 
 export class Fetching {
@@ -38,7 +43,11 @@ export class Fetching {
     this.#place = join(this.#walDirectory, PLACE);
   }
 
-  /** A standby that runs is stopped when all files are here. @throws {RequestRefused} `pledged` if a pledge or a stop came first. */
+  /**
+   * Fetches the requested WAL and moves it into `pg_wal`. A running standby is stopped once all files have
+   * arrived.
+   * @throws {RequestRefused} `pledged` if a pledge or a stop interrupts the work.
+   */
   async fetch(request: FetchRequest): Promise<void> {
     const { fencing, data, task, endStandby, log } = this.#parts;
     refuseIf(refusePledged(fencing.current, request.epoch));
@@ -60,7 +69,8 @@ export class Fetching {
       syncDirectory(this.#place);
       await endStandby();
       for (const segment of segments) await this.#requireNothingLost(segment, formOf(control));
-      // From here on nothing comes in between.
+      // The rest is synchronous, so no pledge and no server start can come between these checks and the
+      // renames.
       data.requireStopped();
       refuseIf(refusePledged(fencing.current, request.epoch));
       for (const { name } of segments) {
@@ -70,11 +80,16 @@ export class Fetching {
       syncDirectory(this.#walDirectory);
       log.info("supervisor.wal.fetched", { files: segments.length });
     };
-    // A pledge may have ended it, and must not wait for the removal of thousands of files.
+    // The staging directory is removed after the task has ended, because a pledge that aborted the task must
+    // not wait for the removal of thousands of files.
     await task.run(request.epoch, fetch).finally(() => rm(this.#place, { recursive: true, force: true }));
   }
 
-  /** @throws {RequestRefused} if there is no room, or a clone is less to copy. */
+  /**
+   * Checks that fetching `bytes` of WAL is worthwhile.
+   * @throws {RequestRefused} if there is too little free space, or if the WAL is larger than the data
+   * directory, so that a clone would copy less.
+   */
   async #requireWorth(bytes: number): Promise<void> {
     const why =
       (await freeBytesIn(this.#walDirectory)) < 2 * bytes
@@ -114,13 +129,19 @@ export class Fetching {
     await syncPath(file);
   }
 
-  /** The standby has stopped, so its last page is final. @throws {RequestRefused} if the fetched file would replace records that it lacks. */
+  /**
+   * Call it after the standby has stopped, when its last WAL page is final.
+   * @throws {RequestRefused} if the fetched file lacks records of the local file that it would replace.
+   */
   async #requireNothingLost(segment: WalSegment, form: WalForm): Promise<void> {
     if (await hasAllRecordsOf(this.#place, this.#walDirectory, segment, form)) return;
     throw new RequestRefused("program-failed", `${segment.name}: it lacks records that this member has`);
   }
 
-  /** The newest file here with the same part of the WAL. */
+  /**
+   * Returns the local file of the newest timeline for the segment that starts at `startLsn`, or null if there
+   * is none.
+   */
   #ownOf(startLsn: number, segmentBytes: number): string | null {
     const names = readdirSync(this.#walDirectory).filter(
       (name) => parseWalSegment(name, segmentBytes)?.startLsn === startLsn,

@@ -1,4 +1,7 @@
-/** Looks into the storage of a cluster that is about to begin empty, for what an earlier one has left there. It writes nothing. */
+/**
+ * Checks the backup and archive storage of a new, empty cluster for data that an earlier cluster has left
+ * there. The check writes nothing.
+ */
 import { existsSync } from "node:fs";
 import { lstat, readdir, readFile, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -10,10 +13,13 @@ import { isMountPoint } from "../../disk/mount-point.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { describeStanza } from "./pgbackrest-driver.ts";
 
-/** A backup of guacamole's, a WAL segment, also a compressed one, or the archive of a later major. */
+/**
+ * Matches the name of a guacamole backup, of a plain or compressed WAL segment, or of the archive directory
+ * of a later major version.
+ */
 const OF_A_CLUSTER = /^(?:\d{4}-\d\d-\d\dT\d{6}Z-|[0-9A-F]{24}|major-\d)/;
 
-/** One finding for each place that is not known to be empty. */
+/** Returns one finding for each directory or stanza that is not known to be empty. */
 export async function findFormerData(
   { directories, stanzas }: Pick<SupervisorRequest<"find-former-data">, "directories" | "stanzas">,
   dataDirectory: string,
@@ -33,14 +39,18 @@ export async function findFormerData(
   return findings;
 }
 
-/** @throws {Error} if its disk may be away. */
+/**
+ * Returns the name of one backup or WAL file in the directory, or null if it has none.
+ * @throws {Error} if the directory's disk may not be mounted.
+ */
 async function inDirectory(directory: string, fstabFile: string): Promise<string | null> {
   const names = await unlessMissing(readdir(directory));
   const found = names?.filter((name) => OF_A_CLUSTER.test(name)).toSorted()[0];
   if (found !== undefined) return found;
   const place = await placeOf(resolve(directory));
   for (const point of mountPointsInFstab((await unlessMissing(readFile(fstabFile, "utf8"))) ?? "")) {
-    // A disk that has nothing to do with the directory may hang, or be closed to this user.
+    // Mount points that are unrelated to the directory are skipped, because they may hang or be inaccessible
+    // to this user.
     if (!liesIn(directory, point) && !liesIn(place, point)) continue;
     if (!existsSync(point) || !isMountPoint(point))
       throw new Error(`${point} is in ${fstabFile}, and is not mounted`);
@@ -49,7 +59,10 @@ async function inDirectory(directory: string, fstabFile: string): Promise<string
   return null;
 }
 
-/** Without links, also if its end is not made yet. @throws {Error} if a link leads to nothing. */
+/**
+ * Resolves the symbolic links in a path, even if its last components do not exist yet.
+ * @throws {Error} if a link is broken.
+ */
 async function placeOf(path: string): Promise<string> {
   const place = await unlessMissing(realpath(path));
   if (place !== null) return place;
@@ -58,7 +71,10 @@ async function placeOf(path: string): Promise<string> {
   return join(await placeOf(dirname(path)), basename(path));
 }
 
-/** A directory that is not made yet is empty, if what lies above it is more than the place for a disk. */
+/**
+ * Checks the nearest existing parent of a directory that does not exist yet. An empty parent that is not a
+ * mount point may be where a disk should be mounted, so the directory cannot be assumed to be empty.
+ */
 async function requireStorageAbove(directory: string): Promise<void> {
   const above = dirname(directory);
   const names = await unlessMissing(readdir(above));
@@ -67,7 +83,7 @@ async function requireStorageAbove(directory: string): Promise<void> {
     throw new Error(`${above} is empty: mount its disk, or make ${directory}`);
 }
 
-/** The second field of each line (`fstab(5)`), without the root. */
+/** Returns the mount points in the second field of each line (`fstab(5)`), except for the root. */
 function mountPointsInFstab(fstab: string): readonly string[] {
   return fstab
     .split("\n")
@@ -78,7 +94,11 @@ function mountPointsInFstab(fstab: string): readonly string[] {
 
 const liesIn = (path: string, directory: string) => `${path}/`.startsWith(`${directory}/`);
 
-/** @throws {Error} if no repository has the stanza, and one cannot be read. */
+/**
+ * Describes the system for which a repository already has the stanza, or returns null if no repository has
+ * it.
+ * @throws {Error} if no repository has the stanza and one of them cannot be read.
+ */
 async function inStanza(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
   const repositories = await describeStanza(tool, dataDirectory);
   const used = repositories.find(({ system }) => system !== null);

@@ -1,6 +1,10 @@
 /**
- * WAL that a new primary has from the one before it, and that may not be in the archive. PostgreSQL counts it as archived on a standby. So
- * the marks are taken away before a promotion: then no checkpoint removes these files, and the member has them archived.
+ * Makes sure that the WAL which a new primary received from its predecessor reaches the archive.
+ *
+ * A standby creates a `.done` archive status file for all WAL that it receives, even if the old primary never
+ * archived that WAL. So before a promotion, the supervisor removes the `.done` files of all WAL that is not
+ * known to be in the archive. No checkpoint removes a WAL file without a status file, and the member then has
+ * PostgreSQL archive these files.
  */
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -37,11 +41,11 @@ export interface InheritedWalOptions {
   readonly log: Log;
 }
 
-/** Keeps what is known of the archive, and the WAL that it may lack. */
+/** Holds the supervisor's record of what the archive has, and manages the WAL that the archive may lack. */
 export class InheritedWal {
   readonly #options: InheritedWalOptions;
   readonly #walDirectory: string;
-  /** Null: the cluster has no archive. */
+  /** The record of what the archive has. Null if the cluster has no archive. */
   #noted: NotedArchive | null;
   readonly archive: ArchiveFiles;
   readonly unarchived: UnarchivedWal;
@@ -50,26 +54,31 @@ export class InheritedWal {
     this.#options = options;
     this.#walDirectory = join(options.paths.dataDirectory, "pg_wal");
     const read = readJson(options.paths.archiveFile);
-    // Not synced: with an older name, or none, some files are offered to the archive that it has.
+    // The file is not synced. If it is outdated or unreadable, the only effect is that some files are offered
+    // to the archive although it has them.
     this.#noted = read.ok ? (read.value as NotedArchive | null) : { lastWal: null, fromWal: null };
     this.archive = new ArchiveFiles(options);
     this.unarchived = new UnarchivedWal({ ...options, fromWal: () => this.fromWal, archive: this.archive });
   }
 
-  /** As in `NotedArchive`. */
+  /** The WAL file from which on the archive has no gap, or null if that is unknown. */
   get fromWal(): string | null {
     return this.#noted?.fromWal ?? null;
   }
 
-  /** The same. */
+  /** The WAL file up to which the archive has all files, or null if none is known to be archived. */
   get lastWal(): string | null {
     return this.#noted?.lastWal ?? null;
   }
 
-  /** How far the archive has all WAL, as the member knows it. Null: there is no archive. */
+  /**
+   * Records how far the archive has all WAL, as the member knows it.
+   * @param archive null if the cluster has no archive.
+   */
   note(archive: NotedArchive | null): void {
     const known = this.fromWal;
-    // A gap that was seen here stays one, whatever a member knew before, until it is filled.
+    // A gap that this supervisor has recorded remains until it is reported as filled, even if the member
+    // sends an earlier `fromWal`.
     const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === known;
     const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, known);
     const noted = archive === null ? null : { lastWal: archive.lastWal, fromWal, ...this.#parents(archive) };
@@ -78,7 +87,11 @@ export class InheritedWal {
     this.#noted = noted;
   }
 
-  /** The cluster state forgets a primary's history when it appoints the next, which is just when it is needed here. */
+  /**
+   * Returns the ancestors of the timeline of `lastWal`, and falls back to the recorded ones while that
+   * timeline is unchanged. The cluster state drops a primary's history when it appoints a successor, which is
+   * exactly when the supervisor needs that history.
+   */
   #parents({ lastWal, lastAncestors }: NotedArchive): Pick<NotedArchive, "lastAncestors"> {
     if (lastAncestors !== undefined) return { lastAncestors };
     const { lastWal: before = null, lastAncestors: kept } = this.#noted ?? {};
@@ -86,21 +99,31 @@ export class InheritedWal {
     return timelineOfWal(lastWal) === timelineOfWal(before) ? { lastAncestors: kept } : {};
   }
 
-  /** Call it before the data of another major takes the place of the present one. */
+  /**
+   * Discards the record of the archive and the retained unarchived WAL. Call it before data of another major
+   * version replaces the current data.
+   */
   forget(): void {
     this.unarchived.forgetAll();
-    // No start may fall back to parameters that name the former archive.
+    // A start must not fall back to the parameters of the last successful start, because they name the former
+    // archive.
     rmSync(this.#options.paths.startedFile, { force: true });
     this.note(null);
   }
 
-  /** PostgreSQL starts as a standby, and removes WAL that it has not archived. */
+  /**
+   * Preserves unarchived WAL before a start. PostgreSQL starts as a standby, and then removes WAL even if it
+   * has not archived it.
+   */
   async beforeStart(): Promise<void> {
     await this.followData();
     this.unarchived.keep();
   }
 
-  /** Call it before a clone, too: that may bring data of another major, whose archive must get none of the kept WAL. */
+  /**
+   * Calls `forget` if the data's system identifier has changed. Call it before a clone too, because a clone
+   * may bring data of another major version, whose archive must not get any of the retained WAL.
+   */
   async followData(): Promise<void> {
     const { data, paths, log } = this.#options;
     try {
@@ -111,15 +134,18 @@ export class InheritedWal {
       if (known !== null) this.forget();
       writeDurably(paths.archiveSystemFile, `${JSON.stringify(present)}\n`);
     } catch (error) {
-      // No start waits for it.
+      // A failure is only logged, because it must not prevent a start.
       log.warn("supervisor.wal.inherited-unseen", { message: String(error) });
     }
   }
 
   /**
-   * Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion.
+   * Removes the `.done` status files of the WAL that the archive may lack, and records a gap if some of that
+   * WAL is already gone. Call it before a promotion, after the WAL receiver has exited. Errors are only
+   * logged, because the archive must never block a promotion.
    *
-   * @param isRecovered the data is a recovered backup. Its WAL came from the archive, which may refuse each file that is offered again.
+   * @param isRecovered whether the data is a recovered backup. Its WAL came from the archive, which may
+   * refuse every file that is offered again.
    */
   async unmark(isRecovered: boolean): Promise<void> {
     const { log } = this.#options;
@@ -142,7 +168,10 @@ export class InheritedWal {
     }
   }
 
-  /** Of a primary: the files of earlier timelines that are not in the archive, as far as anybody knows, in their order. */
+  /**
+   * On a primary, lists the files of earlier timelines that are not known to be in the archive, sorted by
+   * name.
+   */
   async list(): Promise<readonly InheritedFile[]> {
     const history = await this.#history();
     if (history === null) return [];
@@ -153,7 +182,8 @@ export class InheritedWal {
     );
     const names = readdirSync(this.#walDirectory);
     const lacking = unarchivedAmong(names, history);
-    // A copy has its history files without marks. So where nothing is vouched for, only one that waits is a sign that the archive lacks it.
+    // Copied data has history files without archive status files. So if no file of this history is known to
+    // be archived, only a `.ready` status is evidence that the archive lacks a history file.
     const isVouched = vouchedWal(history) !== null;
     const doubted = new Set(
       doubtedAmong(names, history).filter(
@@ -170,7 +200,10 @@ export class InheritedWal {
       }));
   }
 
-  /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
+  /**
+   * Sets a WAL file's archive status. With `offered`, PostgreSQL archives the file. With `kept`, the file is
+   * neither archived nor removed for now. With `archived`, PostgreSQL may remove the file.
+   */
   mark({ wal, as }: SupervisorRequest<"mark-wal">): void {
     const marks = { offered: "ready", kept: null, archived: "done" } as const;
     if (as === "offered" && wal.endsWith(".history")) fillPlaceholder(join(this.#walDirectory, wal));

@@ -1,6 +1,9 @@
 /**
- * A restore on a host that belongs to no cluster. The copy of the backup comes first, since it has the cluster state. The member opens that,
- * and then says how to recover. What members know in other restores is read from the archive.
+ * A restore on a host that belongs to no cluster, as in `guacamole recover from-backup`.
+ *
+ * The backup is copied first, because it contains the encrypted cluster state. The member decrypts that
+ * state, and then sends a `LonePlan` that specifies the recovery. The timeline history and the end of the
+ * WAL, which the members know in other restores, are read from the archive.
  */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -48,7 +51,10 @@ export class LoneRestore {
     this.#request = request;
   }
 
-  /** Null: the copy is not complete yet. A directory is read in its place. */
+  /**
+   * Returns the encrypted cluster state from the backup, or null while a command is still copying the backup.
+   * A backup in a directory is read directly, without waiting for the copy.
+   */
   async sealedState(): Promise<string | null> {
     const { kind, value } = this.#request.source;
     if (kind === "command" && !this.#isCopied) return null;
@@ -57,11 +63,15 @@ export class LoneRestore {
     );
   }
 
+  /** Passes the member's plan to `recover`, which waits for it. */
   goOn(plan: LonePlan): void {
     this.#plan.resolve(plan);
   }
 
-  /** After the copy. @throws {Error} with the reason. */
+  /**
+   * Waits for the member's plan, and recovers the copy. Call it after the backup has been copied.
+   * @throws {Error} with the reason.
+   */
   async recover(signal: AbortSignal, onBegun: () => void): Promise<RecoveredCopy & LoneFindings> {
     const { paths, installation } = this.#options;
     const programs = installation.ofBackup(paths.restoreDirectory);
@@ -71,7 +81,8 @@ export class LoneRestore {
     const plan = await this.#plan.promise;
     onBegun();
     const control = await controlOf(programs, paths.restoreDirectory);
-    // The cluster's parameters: without `track_commit_timestamp`, for example, replay would drop data.
+    // Recovery needs the cluster's parameters. Without `track_commit_timestamp`, for example, replay would
+    // drop data.
     const configFile = join(paths.stateDirectory, "restore-member.conf");
     const lines = Object.entries(plan.parameters).map(
       ([name, value]) => `${name} = ${quoteSetting(value)}\n`,
@@ -150,7 +161,10 @@ async function recoverToEnd(
   );
 }
 
-/** @throws {Error} unless the backup is on that timeline's history. */
+/**
+ * Returns the history of the requested timeline.
+ * @throws {Error} if the archive lacks that timeline, or the backup is not on its history.
+ */
 function chooseHistory(timelines: readonly Lineage[], wanted: TimelineId, backup: ControlData): Lineage {
   const position = { timeline: backup.checkpointTimeline, lsn: backup.checkpointLsn };
   const fitting = timelines.filter((each) => isOnHistory(position, each));

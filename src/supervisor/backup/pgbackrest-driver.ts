@@ -1,4 +1,4 @@
-/** Backups in a repository of pgBackRest, which copies the primary. */
+/** Takes and lists backups in a pgBackRest repository. pgBackRest takes its backups from the primary. */
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -35,7 +35,10 @@ import { jobProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-room.ts";
 
-/** Longer than pgBackRest waits for one answer of its storage, so that its own reason is heard. */
+/**
+ * How long a short pgBackRest command may make no progress. The limit is longer than pgBackRest's timeout for
+ * one response of its storage, so that pgBackRest can report its own error.
+ */
 const INFO_STILL_MS = 75_000;
 const SECOND_MS = 1_000;
 const FILES_TOLD_MAX = 3;
@@ -49,7 +52,7 @@ export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
   };
 }
 
-/** @returns what the command prints. */
+/** Runs a short pgBackRest command. @returns the command's standard output. */
 async function ask(command: readonly string[], dataDirectory: string, signal?: AbortSignal): Promise<string> {
   const environment = serverEnvironment(process.env, dataDirectory);
   const ran = await runProgram({
@@ -67,7 +70,7 @@ async function ask(command: readonly string[], dataDirectory: string, signal?: A
   );
 }
 
-/** @throws {Error} if pgBackRest fails, or does not end. */
+/** Returns the JSON output of `pgbackrest info`. @throws {Error} if pgBackRest fails or times out. */
 export function infoOutput(
   tool: PgBackRest,
   dataDirectory: string,
@@ -77,17 +80,24 @@ export function infoOutput(
   return ask(infoCommand(tool, ...options), dataDirectory, signal);
 }
 
-/** As `whyNoBackups`. @throws {Error} if pgBackRest fails. */
+/**
+ * Returns why pgBackRest cannot take backups on this host, or null if no obstacle is known.
+ * @throws {Error} if pgBackRest fails.
+ */
 export async function whyUnable(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
   return whyNoBackups(tool, await ask(repositoryHostCommand(tool), dataDirectory));
 }
 
-/** What each repository has under the stanza's name. @throws {Error} if pgBackRest fails. */
+/** Returns the state of the stanza in each repository. @throws {Error} if pgBackRest fails. */
 export async function describeStanza(tool: PgBackRest, dataDirectory: string) {
   return stanzasInInfo(tool, await infoOutput({ ...tool, repository: null }, dataDirectory, []));
 }
 
-/** In every repository. Offline, pgBackRest reads only the control file, so a standby will do. @throws {Error} with pgBackRest's words. */
+/**
+ * Creates or upgrades the stanza in every repository. With `--no-online` pgBackRest reads only the control
+ * file, so this also works on a standby.
+ * @throws {Error} with pgBackRest's message.
+ */
 export async function changeStanza(tool: PgBackRest, step: StanzaStep, dataDirectory: string): Promise<void> {
   const options = [`--pg1-path=${dataDirectory}`, "--no-online", ...logOptions("off")];
   await ask(pgbackrestCommand({ ...tool, repository: null }, ...options, step), dataDirectory).catch(
@@ -101,7 +111,10 @@ async function info(tool: PgBackRest, dataDirectory: string, ...options: readonl
   return backupsInInfo(tool, await infoOutput(tool, dataDirectory, options));
 }
 
-/** The tablespaces of backups that guacamole did not make, by the commands that restore these. A backup never changes. */
+/**
+ * Caches the tablespace OIDs of backups that guacamole did not take, keyed by the command that restores the
+ * backup. A backup never changes, so the entries stay valid.
+ */
 const tablespacesAsked = new Map<string | undefined, readonly string[]>();
 
 async function list(tool: PgBackRest, dataDirectory: string): Promise<readonly Backup[]> {
@@ -122,7 +135,7 @@ function tablespacesOf(dataDirectory: string): readonly string[] {
   return linksOf(dataDirectory).map((link) => basename(link));
 }
 
-/** The options with which pgBackRest reaches this host's server. */
+/** Returns the options with which pgBackRest connects to this host's server. */
 function connectionOf({ paths, server }: BackupJob): readonly string[] {
   return [
     `--pg1-path=${paths.dataDirectory}`,
@@ -132,7 +145,11 @@ function connectionOf({ paths, server }: BackupJob): readonly string[] {
   ];
 }
 
-/** @returns the number of the repository, and its backups. @throws {Error} unless it has the stanza. */
+/**
+ * Reads the repository before a backup.
+ * @returns the number of the repository, and its backups.
+ * @throws {Error} if the repository lacks the stanza or cannot be read.
+ */
 async function requireStanza(tool: PgBackRest, job: BackupJob) {
   try {
     const output = await infoOutput(tool, job.paths.dataDirectory, [], job.signal);
@@ -140,7 +157,9 @@ async function requireStanza(tool: PgBackRest, job: BackupJob) {
     return { repository: repositoryIn(tool, output).key, backups };
   } catch (error) {
     if (!(error instanceof StanzaMissing)) throw error;
-    // `StanzaLoop` creates only one that has never existed: under an empty mount point it would begin a second repository on the wrong disk.
+    // The stanza is not created automatically at this point. `StanzaLoop` creates only a stanza that has
+    // never existed, because under an empty mount point `stanza-create` would start a second repository on
+    // the wrong disk.
     const create = pgbackrestCommand({ ...tool, repository: null }, ...connectionOf(job), "stanza-create");
     throw new Error(
       `${error.message}. For a new repository, run this on ${job.member}'s host as PostgreSQL's system user: ${shellCommand(create)}`,
@@ -160,14 +179,16 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
     ...connectionOf(job),
     `--type=${TYPE_OPTION[job.type]}`,
     ...annotations.map(([key, value]) => `--annotation=${key}=${value}`),
-    // Its own retention knows no delayed standby, and no restore that runs.
+    // pgBackRest's retention knows nothing of delayed standbys and running restores.
     "--no-expire-auto",
     "--start-fast",
-    // Whatever the host's file says: a backup is complete only with its WAL, and pages are checked if they have checksums.
+    // These options override pgBackRest's configuration file, so that a backup is complete only with its WAL,
+    // and pages are verified if they have checksums.
     "--online",
     "--archive-check",
     "--reset-checksum-page",
-    // It would keep files of a broken backup by their sizes and times, also if another member has made that.
+    // When resuming, pgBackRest would reuse files of a failed backup based on their sizes and times, even if
+    // another member took that backup.
     "--no-resume",
     ...logOptions("detail"),
     "backup",
@@ -188,7 +209,7 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
     environment: serverEnvironment(process.env, paths.dataDirectory),
     ...jobProgram(paths.backupProgramFile, job.signal, log),
     onOutputLine: (line) => {
-      // The archive is in the repository, too.
+      // The repository also holds the WAL archive, so the backup must not fill its disk.
       const directory = localRepositoryIn(line, repository);
       if (directory !== null) {
         said.directory = directory;
@@ -208,7 +229,8 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
       await removeBroken(join(said.directory, "backup", tool.stanza), fromMs, said.startMs).catch(
         (error: unknown) => log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
       );
-    // pgBackRest says only that WAL has not arrived there.
+    // If the repository is not writable, pgBackRest reports only that WAL has not arrived. This check gives
+    // the real reason.
     if (said.directory !== undefined) await requireWritable(said.directory);
     throw new Error(ran.error.message);
   }
@@ -221,12 +243,16 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
   if (!ran.ok && !ran.error.wasCancelled)
     throw new Error(`${made.name} is complete, but afterwards ${ran.error.message}`);
   if (made.hasDamagedPages === true) job.onRemark(await describeDamage(tool, job, made.name));
-  // Whoever learns that the backup is complete can restore to that moment.
+  // `endedAtMs` is rounded up to a second. Waiting for it ensures that whoever learns of the complete backup
+  // can restore to that moment.
   await clock.sleep(Math.min(SECOND_MS, Math.max(0, made.endedAtMs - clock.wallMs())));
   return made.name;
 }
 
-/** pgBackRest builds on its newest set, and would take over a damaged file of it. */
+/**
+ * Returns the type of backup to take. It is `full` if a restore test has failed on the newest backup set,
+ * because pgBackRest builds on that set and would inherit its damaged files.
+ */
 function soundType({ type, unsound = [], onRemark }: BackupJob, backups: readonly Backup[]): BackupType {
   const failed = setsOf(backups)
     .at(-1)
@@ -246,9 +272,13 @@ async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: str
 }
 
 /**
- * pgBackRest leaves the files of a broken backup until the next one, and has no public command that removes them. On a disk of this host the
- * archive may need their room. pgBackRest tells the label only at the end, but makes it of the time just before it has PostgreSQL start the
- * backup. A later one may be a new primary's, and one with a manifest is whole.
+ * Removes the files of the backup that has just failed from a repository on this host, where the archive may
+ * need the space. pgBackRest leaves these files until the next backup, and has no public command that removes
+ * them.
+ *
+ * pgBackRest prints the label only at the end, but derives it from the time just before it has PostgreSQL
+ * start the backup. So the directory is found by a label between `fromMs` and `startMs`. A later label may
+ * belong to a new primary's backup, and a directory with a manifest is a complete backup.
  */
 async function removeBroken(backups: string, fromMs: number, startMs: number): Promise<void> {
   for (const label of await readdir(backups)) {
@@ -259,7 +289,10 @@ async function removeBroken(backups: string, fromMs: number, startMs: number): P
   }
 }
 
-/** pgBackRest's own file may exclude the cluster state. The backup must not be listed with it then. */
+/**
+ * Removes the annotation that lists a backup as containing the cluster state. This is needed if pgBackRest's
+ * configuration has excluded the state file from the backup.
+ */
 async function disownState(tool: PgBackRest, { paths, log }: BackupJob, label: string): Promise<void> {
   log.error("backup.state-left-out", { why: `pgBackRest has not copied it into ${label}` });
   const options = [`--set=${label}`, `--annotation=${ANNOTATION.stateKeys}=`, ...logOptions("off")];

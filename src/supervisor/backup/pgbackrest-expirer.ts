@@ -1,4 +1,7 @@
-/** Has pgBackRest's `expire` remove what the cluster has decided, whatever retention its own file names. */
+/**
+ * Runs pgBackRest's `expire` to remove exactly what the cluster has decided, regardless of the retention in
+ * pgBackRest's configuration file.
+ */
 
 import { positionInName } from "../../base/wal-names.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
@@ -9,7 +12,7 @@ import { jobProgram } from "../process/left-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 
-/** pgBackRest's highest retention, which keeps everything. */
+/** The highest retention value that pgBackRest accepts, which keeps everything. */
 const ALL = 9_999_999;
 
 export function pgbackrestExpirer(
@@ -18,7 +21,7 @@ export function pgbackrestExpirer(
 ): Expirer {
   const look = async () =>
     archiveInInfo(tool, await infoOutput(tool, paths.dataDirectory, [], signal), systemIdentifier);
-  /** @param walCount the WAL of so many of the newest full backups stays. */
+  /** Runs `expire`. @param walCount the number of newest full backups whose WAL is retained. */
   const expire = async (repository: number, walCount: number, ...options: readonly string[]) => {
     const retention = {
       "full-type": "count",
@@ -40,7 +43,10 @@ export function pgbackrestExpirer(
     });
     if (!ran.ok) throw new Error(ran.error.message);
   };
-  /** It cuts where its oldest backup begins, so that must not be after the cluster's cut. */
+  /**
+   * pgBackRest removes WAL up to the start of its oldest full backup, so that position must not lie after the
+   * cluster's cut.
+   */
   const hasOld = ({ firstWal, firstNeededWal }: Awaited<ReturnType<typeof look>>, { before }: WalCut) =>
     firstWal !== null &&
     firstNeededWal !== null &&
@@ -50,7 +56,8 @@ export function pgbackrestExpirer(
     describe: async (backups) => ({ tool: "pgbackrest", backups, removesWal: true, hasLeftovers: false }),
     async removeBackups(backups) {
       const { repository } = await look();
-      // By name: a count would also take the backups of an earlier system in this stanza, and one too many if a backup ends meanwhile.
+      // Backups are expired by name. A retention count would also remove the backups of an earlier system in
+      // this stanza, and one backup too many if another completes meanwhile.
       for (const { name, prior } of backups)
         if (prior === undefined) await expire(repository, ALL, `--set=${name}`);
     },

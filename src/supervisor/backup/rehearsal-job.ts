@@ -1,6 +1,9 @@
 /**
- * All of a rehearsal that touches its disk, in a process of its own. That disk may hang, and with it whichever thread calls it.
- * The job comes on standard input, and each line of standard output is a piece of news (`rehearsal-process.ts`).
+ * The child process that runs a restore test, a temporary copy or a WAL search. All access to the disk of the
+ * copy happens in this process, because that disk may hang and block any thread that uses it.
+ *
+ * The process reads its job from standard input, and writes one `News` object per line to standard output.
+ * `rehearsal-process.ts` is the supervisor's side.
  */
 import {
   existsSync,
@@ -43,26 +46,35 @@ import { RestoreProgress } from "./restore-progress.ts";
 import { recoverCopy } from "./restore-recovery.ts";
 import { searchWal } from "./search-wal.ts";
 
-/** A write that was meant for the cluster fails here. */
+/**
+ * The settings of a temporary copy's server. It is read-only by default, so that a write that was meant for
+ * the cluster fails.
+ */
 const SETTINGS = { ...SERVER, cluster_name: "guacamole-copy", default_transaction_read_only: "on" };
 
-/** It has one of the three. */
+/**
+ * Exactly one of the three fields is set: `rehearsal` for a restore test, `copy` for a temporary copy, or
+ * `search` for a WAL search.
+ */
 export type WorkRequest = Partial<{ rehearsal: RehearsalRequest; copy: CopyRequest; search: SearchRequest }>;
 
-/** `socket` is that of the member's own server. */
+/** The input of the child process. `socket` is the socket of the member's PostgreSQL. */
 export interface RehearsalJob extends Pick<AskedServer, "socket"> {
   readonly paths: StatePaths;
   readonly installation: Installation;
-  /** It holds the copy, and nothing else. */
+  /** The directory that holds the copy and nothing else. */
   readonly directory: string;
-  /** Null: the directory is removed. */
+  /** If null, the process only removes `directory`. */
   readonly request: WorkRequest | null;
 }
 
 export type Progress = Pick<LookBackReport, "phase" | "message" | "instructions">;
 export type Ending = Omit<LookBackReport, "operationId"> & Pick<RehearsalReport, "fault" | "isProven">;
 
-/** Any of it shows that the disk answers. */
+/**
+ * One line of the child process's output. Every line, even an empty object, shows the supervisor that the
+ * disk still responds.
+ */
 export interface News {
   readonly progress?: Progress;
   readonly ending?: Ending;
@@ -77,15 +89,23 @@ interface Work extends CopyOptions, Pick<RehearsalJob, "socket"> {
 }
 
 const WATCH_MS = 250;
-/** Replay writes WAL files, and tables grow. */
+/**
+ * The free space that is needed beyond the backup's size, because replay writes WAL files and tables grow.
+ */
 const MARGIN_BYTES = 128 * 2 ** 20;
 const STILL_MS_MAX = 3_600_000;
-/** A postmaster kills its children five seconds after an immediate stop. */
+/**
+ * How long to wait for a server to exit after SIGQUIT. A postmaster kills its children five seconds after an
+ * immediate shutdown.
+ */
 const QUIT_MS_MAX = 7_000;
 const OTHER_DISK =
   "Free some space, or name a directory on another disk as rehearsal-dir under [backup] in guacamole.toml";
 
-/** @param shutdown ends a rehearsal, as the end of the supervisor does. A removal goes on. */
+/**
+ * The entry point of the child process.
+ * @param shutdown interrupts the work, as the exit of the supervisor does. A removal is not interrupted.
+ */
 export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Promise<void> {
   const cancel = new AbortController();
   const interrupt = () => cancel.abort(new Error("it was interrupted. Start it again"));
@@ -95,7 +115,7 @@ export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Prom
     try {
       writeSync(1, `${JSON.stringify(news)}\n`);
     } catch (error) {
-      // The supervisor is gone.
+      // The write failed because the supervisor has exited.
       cancel.abort(error);
     }
   };
@@ -140,7 +160,10 @@ function placeOf({ paths, installation, directory: named }: RehearsalJob) {
   };
 }
 
-/** Its logs stay. No link is followed. */
+/**
+ * Stops any server that runs on the copy, and removes the copy's directory without following links. The logs
+ * in the work directory are retained.
+ */
 async function remove(work: Work): Promise<void> {
   const { directory, paths, clock, tell } = work;
   const look = async (): Promise<void> => {
@@ -150,7 +173,7 @@ async function remove(work: Work): Promise<void> {
   await watching(work, look, async () => {
     const id = directoryId(paths.restoreDirectory);
     const left = () => (id === null ? [] : rehearsedPostgresIn(id));
-    // A server that is killed leaves its shared memory behind.
+    // SIGQUIT is tried first, because a server that is killed with SIGKILL leaves its shared memory behind.
     for (const own of left()) signalOwn(own, "SIGQUIT");
     const untilMs = clock.nowMs() + QUIT_MS_MAX;
     while (left().length > 0 && clock.nowMs() < untilMs) await clock.sleep(WATCH_MS);
@@ -204,7 +227,10 @@ async function workIn(work: Work, { rehearsal, copy, search }: WorkRequest): Pro
   });
 }
 
-/** Repeats `look` during the step. Its error cancels the rehearsal. */
+/**
+ * Runs `step`, and calls `look` repeatedly until the step ends. If `look` throws, the work is cancelled with
+ * that error.
+ */
 async function watching<Value>(
   { clock, cancel }: Work,
   look: () => Promise<void>,
@@ -225,7 +251,11 @@ async function watching<Value>(
   }
 }
 
-/** @throws {Error} unless the disk takes so much more, and is still not low in the sense of `status`. */
+/**
+ * Checks the free space.
+ * @throws {Error} if the disk would be low, by the threshold that `guacamole status` uses, after `bytes` more
+ * are written.
+ */
 function requireRoom(place: string, bytes: number): void {
   const { bavail, bfree, blocks, bsize, ffree, files } = statfsSync(place);
   const freeBytes = bavail * bsize;
@@ -237,27 +267,35 @@ function requireRoom(place: string, bytes: number): void {
   throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
 }
 
-// Recovers a backup to a target, and runs that copy until its time limit. Its server is sealed off like a restore test's, and only
-// PostgreSQL's system user reaches its socket. The copy lies where no restore looks, so it can never become the cluster's data.
+// A temporary copy is a backup that is recovered to a target, and then runs until its time limit. Its server
+// is isolated like that of a restore test, and only PostgreSQL's system user can reach its socket. No restore
+// uses the copy's directory, so the copy can never become the cluster's data.
 
-/** @param live the member's own server. @returns how the copy has ended. @throws {Error} with the reason. */
+/**
+ * Opens a temporary copy, and waits until its time limit.
+ * @param live the member's PostgreSQL server.
+ * @returns a message on how the copy ended.
+ * @throws {Error} with the reason.
+ */
 async function openCopy(run: RehearsalRun, live: AskedServer, request: CopyRequest): Promise<string> {
   const { paths, clock, signal, onProgress } = run;
   const options = inOwnPlace(run);
   const logFile = join(paths.stateDirectory, "copy.log");
   await copyBackup(options, withOwnSpool(request.source), signal).catch((error: unknown) => {
     if (!(error instanceof CommandFailed)) throw error;
-    // The output may have a key in it, and every viewer reads the message.
+    // The command's output goes to a file, because it may contain a secret key and every `viewer` can read
+    // the error message.
     writeFileSync(logFile, `${error.output}\n`, { mode: 0o600 });
     throw new Error(`${error.message}. ${logFile} has its output`);
   });
   if (request.skipsVerify !== true) await verifyCopy(options, request.source, signal);
   onProgress("recovering");
-  // The member's own WAL makes up for what is not archived yet.
+  // WAL that is not archived yet is taken from the member's `pg_wal`.
   const own = `cp ${quoted(join(paths.dataDirectory, "pg_wal"))}/%f %p 2>/dev/null`;
   const restoreCommand = `(${NO_SPOOL}${request.restoreCommand}\n) || ${own}`;
   const { reached, missing } = await recoverCopy(options, { ...request, restoreCommand }, signal);
-  // The passwords and roles of that time count for nothing: the permissions of the socket decide.
+  // Access does not depend on the passwords and roles in the old data. The permissions of the socket are the
+  // only access control.
   const access = { hba: "local all postgres trust", logFile, settings: SETTINGS };
   await using server = startSealed(copyOf(run, await controlOf(live, paths.restoreDirectory)), access);
   if (await server.untilReady(clock)) {

@@ -1,4 +1,7 @@
-/** Starts the process of `rehearsal-job.ts`, and watches it. Nothing here touches the rehearsal's disk, or waits for a process that hangs on it. */
+/**
+ * Starts and monitors the child process of `rehearsal-job.ts`. Nothing in this file accesses the disk of the
+ * copy, or waits without a limit for a process that hangs on that disk.
+ */
 import { dirname } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -10,18 +13,29 @@ import { noteProgram } from "../process/left-program.ts";
 import type { Ending, News, Progress, RehearsalJob } from "./rehearsal-job.ts";
 
 export interface RehearsingParts extends Parts {
-  /** It calls `runRehearsalJob` of this very build. */
+  /**
+   * The command line of the child process. It calls `runRehearsalJob` of the same build as this supervisor.
+   */
   readonly rehearsalCommand: readonly string[];
 }
 
 const WATCH_MS = 250;
-/** A disk that is merely busy holds one call up for less. */
+/**
+ * How long the child process may print nothing before its disk is considered to hang. A disk that is merely
+ * busy blocks a single call for less time.
+ */
 const SILENT_MS_MAX = 300_000;
-/** For the process to end its programs. With the next one, it is less than a restore waits. */
+/**
+ * How long the child process gets to stop its programs after SIGTERM. Together with `REMOVAL_SILENT_MS_MAX`,
+ * this is less than a restore waits for the job to end.
+ */
 const ENDED_MS_MAX = 3_000;
 const REMOVAL_SILENT_MS_MAX = 20_000;
 
-/** Its copy stays, and so may its programs if it had to be killed. */
+/**
+ * Runs the request in a child process, and returns its result. The copy is not removed. If the process had to
+ * be killed, its programs may still be running.
+ */
 export async function rehearseApart(
   parts: RehearsingParts,
   job: Pick<RehearsalJob, "directory" | "request">,
@@ -41,7 +55,11 @@ export async function rehearseApart(
   }
 }
 
-/** @returns why the directory is still there, or null. If its disk hangs, the process stays, and removes it when the disk is back. */
+/**
+ * Removes the directory in a child process. If the disk hangs, the process is left running, and removes the
+ * directory when the disk responds again.
+ * @returns why the directory still exists, or null if it was removed.
+ */
 export async function removeApart(parts: RehearsingParts, directory: string): Promise<string | null> {
   const child = start(parts, { directory, request: null }, () => undefined);
   while (child.silentMs() <= REMOVAL_SILENT_MS_MAX) {
@@ -71,7 +89,7 @@ function start(
   void runProgram({
     signal: killed.signal,
     command: rehearsalCommand,
-    // `restore_command` needs all of it.
+    // `restore_command` needs the complete environment.
     environment: process.env,
     directory: dirname(paths.rehearsalProgramFile),
     input: JSON.stringify(job),
@@ -89,7 +107,8 @@ function start(
   })
     .then((done) => {
       if (done.ok) return "it printed nothing";
-      // Without errors to quote, the message would quote the news, parts of which only an admin may read.
+      // If standard error is empty, the error message would quote standard output instead, parts of which
+      // only an admin may read.
       return started !== null && done.error.stderr === "" ? "its process was killed" : done.error.message;
     }, messageOf)
     .then((why) => {

@@ -1,4 +1,10 @@
-/** The steps of a rehearsal, up to the removal of its copy: those of a restore, and the checks. */
+/**
+ * The steps of a restore test: copy the backup, verify its files, recover it to a restore point, and check
+ * the recovered data. The caller removes the copy.
+ *
+ * A failure is a `FaultFound` only if there is evidence that the backup or its WAL is bad. Any other error
+ * fails just this test.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -25,30 +31,37 @@ import { CommandFailed, type CopyOptions, copyBackup } from "./restore-copy.ts";
 import { recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 
-/** @returns the size of the file, or how `restore_command` ended without it. */
+/** Fetches one file with `restore_command`. @returns the size of the file, or how the command failed. */
 type Fetcher = (name: string) => Promise<number | Miss>;
 
 const FETCHED = "fetched-wal";
 
 export interface RehearsalRun extends CopyOptions {
-  /** It holds the copy, and nothing else. */
+  /** The directory that holds the copy and nothing else. */
   readonly directory: string;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Without a text, the files say how far it is. */
+  /** Reports the current phase. If `text` is absent, the progress is measured from the files. */
   readonly onProgress: (phase: RehearsalReport["phase"], text?: string, instructions?: string[]) => void;
 }
 
-/** pgBackRest would share the spool and the lock of the server that lives, and its restore empties that spool. */
+/**
+ * Shell prefixes that keep pgBackRest away from the spool directory of the live server. Without them
+ * pgBackRest would share that server's spool and lock, and its `restore` would empty the spool.
+ */
 const OWN_SPOOL = "export PGBACKREST_SPOOL_PATH=%p.spool; ";
 export const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
-/** Beside the copy. */
+/** The name of the directory, next to the copy, that holds the copy's tablespaces. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
 const NOT_THE_BACKUP = "This does not mean that the backup is bad: fix the cause, and repeat the test";
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
-/** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
+/**
+ * Runs the restore test.
+ * @returns a message on what was reached and checked.
+ * @throws {Error} with the reason and the remedy.
+ */
 export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Promise<string> {
   const { paths, installation, signal, onProgress } = run;
   const options = inOwnPlace(run);
@@ -68,14 +81,17 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   return `${request.backup.name} was recovered to a restore point made at ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
 }
 
-/** Makes the copy's tablespaces beside it, so that nothing is written into the member's. */
+/**
+ * Returns options that put the copy's tablespaces into a directory next to the copy, so that nothing is
+ * written into the member's tablespace locations. Creates that directory.
+ */
 export function inOwnPlace(run: RehearsalRun): RehearsalRun {
   const tablespaceHome = join(run.directory, TABLESPACE_HOME);
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
   return { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true };
 }
 
-/** What a server on the recovered copy is started with. */
+/** Returns the options for starting a server on the recovered copy. */
 export function copyOf({ paths, installation, data, clock, signal }: RehearsalRun, control: ControlData) {
   return {
     binDirectory: installation.ofBackup(paths.restoreDirectory).binDirectory,
@@ -105,7 +121,10 @@ function summaryOf(findings: readonly Finding[]): string {
   return `Checked: ${passed.join(", ") || "nothing else"}${lack}`;
 }
 
-/** A directory's files are judged by `pg_verifybackup`, once they are copied. */
+/**
+ * Copies the backup, and classifies a failure of pgBackRest's restore. The files of a backup in a directory
+ * are checked afterwards by `pg_verifybackup`.
+ */
 async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void> {
   const { source, backup } = request;
   try {
@@ -114,10 +133,11 @@ async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void
     if (!(error instanceof CommandFailed))
       throw new Error(`the backup cannot be copied: ${messageOf(error)}. ${NOT_THE_BACKUP}`);
     run.signal.throwIfAborted();
-    // The command is guacamole's own, and has no key in it.
+    // The output may go into the message, because guacamole built this command and it contains no secret key.
     const said = error.output.replace(/^\/bin\/sh /, "").replace(/\s+/g, " ");
     const evidence = pgbackrestEvidence(error.output);
-    // The copy has no control file yet, and a command may look for one in the directory where it runs.
+    // `restore_command` runs in the member's data directory, because the command may look for a control file
+    // in its working directory and the copy has none yet.
     const isRepositoryThere = async () =>
       typeof (await fetcherIn(run, request, run.paths.dataDirectory)(backup.startWal)) === "number";
     if (evidence === null || (evidence === "missing" && !(await isRepositoryThere())))
@@ -135,7 +155,11 @@ function fetcherIn({ paths, signal }: RehearsalRun, { restoreCommand }: Rehearsa
   return fetcherOf(`${NO_SPOOL}${restoreCommand}`, paths.restoreDirectory, signal, cwd);
 }
 
-/** pgBackRest does not say which file it cannot decompress. But it gives each complete one its time in the backup. */
+/**
+ * Returns the first few files that pgBackRest left incomplete. pgBackRest does not report which file it
+ * cannot decompress. But it gives each complete file its modification time from the backup, so an incomplete
+ * file is newer than the start of the test.
+ */
 async function incompleteFiles(copy: string): Promise<readonly string[]> {
   const parent = dirname(copy);
   const begunMs = (await lstat(join(parent, TABLESPACE_HOME))).mtimeMs;
@@ -147,7 +171,7 @@ async function incompleteFiles(copy: string): Promise<readonly string[]> {
   return found;
 }
 
-/** @returns the time of the restore point. */
+/** Recovers the copy to the restore point. @returns the time of the restore point. */
 async function recover(run: RehearsalRun, request: RehearsalRequest, control: ControlData): Promise<string> {
   const { operationId, source, checks, backup, point, restoreCommand, ...expected } = request;
   const how = {
@@ -200,9 +224,13 @@ async function failureOfRecovery(
   );
 }
 
-// Tells a file that the archive has lost from one that was out of reach. To PostgreSQL both are the end of the WAL.
+// The following functions distinguish a file that the archive has lost from a file that was only unreachable.
+// PostgreSQL treats both as the end of the WAL.
 
-/** The files go into `copy`, which is thrown away. The command runs in `dataDirectory`. */
+/**
+ * Returns a `Fetcher` that writes into the directory `copy`, which is discarded later. The command runs in
+ * `dataDirectory`.
+ */
 function fetcherOf(command: string, copy: string, signal: AbortSignal, dataDirectory = copy): Fetcher {
   const [restoreCommand, file] = [withAbsolutePath(command, copy), join(copy, FETCHED)];
   mkdirSync(copy, { recursive: true, mode: 0o700 });
@@ -215,8 +243,10 @@ function fetcherOf(command: string, copy: string, signal: AbortSignal, dataDirec
 }
 
 /**
- * Asks for `file` once more. It is lost if it is cut short, does not decompress, or gets the answer for a name that no archive has, while
- * `lastWal` comes whole before and afterwards: storage that is not mounted says "not found" of every name.
+ * Requests `file` once more, and checks whether the archive has lost it. The file is lost if it is truncated,
+ * cannot be decompressed, or gets the same response as a name that no archive has. Storage that is not
+ * mounted reports "not found" for every name, so the archive must return `lastWal` complete beforehand.
+ * Except after a decompression error, it must do so afterwards too.
  */
 async function isLost(ask: Fetcher, file: string, lastWal: string, segmentBytes: number): Promise<boolean> {
   const isArchiveThere = async () => (await ask(lastWal)) === segmentBytes;

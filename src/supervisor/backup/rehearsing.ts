@@ -1,8 +1,11 @@
 /**
- * One rehearsal at a time, in a directory that holds nothing else. It gives way to everything that the member needs, and its copy is removed
- * however it ends: the record names that directory before it is made. Only a process of its own touches that directory's disk.
+ * Manages restore tests on this host, one at a time, each in a directory that holds nothing else.
  *
- * The job `copy` runs a temporary copy or a search of the WAL in the same way.
+ * A test is aborted when the member needs the disk space for a clone or a restore. Its copy is removed
+ * however the test ends, because the job's record names the directory before it is created. Only a child
+ * process accesses the disk of that directory.
+ *
+ * The job `copy` runs a temporary copy or a WAL search in the same way.
  */
 
 import { join } from "node:path";
@@ -16,13 +19,16 @@ import { unavailable } from "../socket/refused.ts";
 import type { Ending, WorkRequest } from "./rehearsal-job.ts";
 import { type RehearsingParts, rehearseApart, removeApart } from "./rehearsal-process.ts";
 
-/** `[backup] rehearsal-dir`. Members may share it, so each has a directory of its own in there. */
+/**
+ * `directory` is the setting `[backup] rehearsal-dir`. Members may share it, so each member uses a
+ * subdirectory with its name.
+ */
 export interface RehearsalPlace {
   readonly directory: string;
   readonly member: string;
 }
 
-/** `directory` is absent once it is removed. */
+/** The job's record on disk. `directory` is absent once the directory has been removed. */
 type Kept = LookBackReport & Partial<RehearsalReport> & { readonly directory?: string };
 
 const CLOSED = { phase: "succeeded", message: "it was closed" } as const;
@@ -47,7 +53,8 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
     if (kept?.directory === undefined) return;
     const { directory } = kept;
     const message = kept.phase === "failed" ? kept.message : INTERRUPTED.message;
-    // After a reboot, the disk of a temporary copy may not be mounted yet. So the record names it until `close` has removed it, too.
+    // After a reboot, the disk of a temporary copy may not be mounted yet. So the record keeps the
+    // directory's name until `close` has tried the removal again.
     const ending = { phase: "failed", message, ...(kept.target !== undefined && { directory }) } as const;
     this.#job.start(kept.operationId, () => this.#finish(kept, directory, ending));
   }
@@ -58,12 +65,16 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
     return report as Report;
   }
 
-  /** @param about stays in each report. @throws {RequestRefused} */
+  /**
+   * Starts the work, unless the request repeats an earlier one.
+   * @param about the fields that every report of this run includes.
+   * @throws {RequestRefused} if the job must not run now.
+   */
   begin(request: WorkRequest, about: Omit<Report, "phase" | "message">, place?: RehearsalPlace): void {
     const { operationId } = about;
     if (!this.#job.admit(operationId, this.#job.stored?.operationId === operationId)) return;
     const system = (request.rehearsal ?? request.copy)?.systemIdentifier ?? "";
-    // No member has a dot in its name.
+    // The suffix `.copy` cannot collide with another member's directory, because member names contain no dot.
     const name = rehearsalDirectoryName(system, `${place?.member}${request.rehearsal ? "" : ".copy"}`);
     const directory = place ? join(place.directory, name) : this.#parts.paths.rehearsalDirectory;
     const [phase, what] = request.search ? ["searching", "search"] : ["copying", "copy"];
@@ -78,7 +89,10 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
     });
   }
 
-  /** Ends the work, and forgets a failure. It resolves when the directory is gone. @throws {RequestRefused} if that stays. */
+  /**
+   * Aborts the work, and clears a recorded failure. Resolves when the directory has been removed.
+   * @throws {RequestRefused} if the directory cannot be removed.
+   */
   async close(): Promise<void> {
     this.#job.abort(new Error(CLOSED.message, { cause: CLOSED }));
     await this.#job.ended();
@@ -89,17 +103,22 @@ export class Rehearsing<Report extends LookBackReport = LookBackReport> {
     if (this.#job.stored?.phase === "failed") throw unavailable(this.#job.stored.message);
   }
 
-  /** @param left the directory of the last rehearsal, if a disk that was mounted late has hidden it from `#recover`. */
+  /**
+   * Runs the work in a child process.
+   * @param leftoverDirectory the directory of the previous run, if it may still exist. `#recover` misses it
+   * if its disk was mounted late.
+   */
   async #rehearse(
     order: { readonly directory: string; readonly request: WorkRequest },
     left: string | undefined,
     signal: AbortSignal,
   ): Promise<Ending> {
-    // The last process may still wait for a disk, and would go on in the midst of the next one's work.
+    // The previous child process may still be blocked on a disk, and would resume in the middle of the next
+    // one's work.
     this.#job.endLeftProgram();
     if (left !== undefined && left !== order.directory) {
       const problem = await removeApart(this.#parts, left);
-      // A former `rehearsal-dir` that is out of order is no reason to fail.
+      // A broken former `rehearsal-dir` is no reason to fail this run.
       if (problem !== null)
         this.#parts.log.warn("supervisor.rehearsal.not-removed", { directory: left, problem });
       this.#job.endLeftProgram();

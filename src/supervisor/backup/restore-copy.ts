@@ -1,4 +1,4 @@
-/** Brings a base backup to the place where it is recovered, beside the member's data. */
+/** Copies a base backup into the directory next to the member's data in which it is recovered. */
 import { chmodSync, existsSync, lstatSync, readdirSync } from "node:fs";
 import { exists, rm } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
@@ -29,21 +29,33 @@ export interface CopyOptions {
   readonly installation: Programs;
   readonly data: Pick<LocalData, "contents" | "readControl" | "noteOverwritten">;
   readonly log: Log;
-  /** The copy's tablespaces are made in this directory. Absent: each in its own home. */
+  /**
+   * The directory in which all tablespaces of the copy are created. If absent, each tablespace is created in
+   * its usual location.
+   */
   readonly tablespaceHome?: string;
-  /** Its programs yield to the member's PostgreSQL. */
+  /** Whether the programs run at a lower priority than the member's PostgreSQL. */
   readonly isBackground?: boolean;
-  /** Where a tablespace belongs, instead of what the backup and the member's data say. */
+  /**
+   * Returns the location for a tablespace, which takes precedence over the locations in the backup and in the
+   * member's data.
+   */
   readonly homeFor?: (oid: string) => string;
 }
 
 type Source = RestoreRequest["source"];
 
 const MEGABYTE = 2 ** 20;
-/** A tool writes these for a recovery of its own. Left in the data, they would be reported as somebody's ALTER SYSTEM. */
+/**
+ * Backup tools write these settings into `postgresql.auto.conf` for their own recovery. If they stayed there,
+ * they would be reported as somebody's ALTER SYSTEM.
+ */
 const TOOLS_RECOVERY = new Set(["restore_command", "recovery_target_timeline"]);
 
-/** A restore has failed, and an operator's command has printed something. That may contain a key, so it is not part of the message. */
+/**
+ * A failure of a restore, together with the output of the operator's command. The output may contain a secret
+ * key, so it is not part of the message.
+ */
 export class CommandFailed extends Error {
   readonly output: string;
 
@@ -53,7 +65,10 @@ export class CommandFailed extends Error {
   }
 }
 
-/** @throws {RequestRefused} where the restore cannot succeed. */
+/**
+ * Checks in advance that a backup in a directory belongs to this cluster and fits on the disks.
+ * @throws {RequestRefused} if the restore cannot succeed.
+ */
 export async function requireFit(
   { paths, installation, data, homeFor }: CopyOptions,
   { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
@@ -71,7 +86,11 @@ export async function requireFit(
   }
 }
 
-/** @param wanted the cluster's system identifier, which a major upgrade changes. Undefined: nobody knows it. */
+/**
+ * Throws if the backup belongs to another cluster.
+ * @param wanted the cluster's system identifier, which a major upgrade changes. If it is undefined, nothing
+ * is checked.
+ */
 export function requireOfCluster({ systemIdentifier }: ControlData, wanted: string | undefined): void {
   if (wanted !== undefined && wanted !== systemIdentifier)
     throw new Error(
@@ -79,7 +98,7 @@ export function requireOfCluster({ systemIdentifier }: ControlData, wanted: stri
     );
 }
 
-/** @throws {Error} unless each disk has room for its part of the backup. */
+/** Checks the free space. @throws {Error} unless each disk has enough for its part of the backup. */
 async function requireRoom(
   paths: StatePaths,
   backup: string,
@@ -100,12 +119,18 @@ async function requireRoom(
   );
 }
 
-/** `%p.tablespaces`: where a command brings tablespaces, which are moved to their homes from there. */
+/**
+ * Returns `%p.tablespaces`, the directory into which a restore command puts tablespaces. They are moved to
+ * their locations from there.
+ */
 function broughtTablespaces({ restoreDirectory }: StatePaths): string {
   return `${restoreDirectory}.tablespaces`;
 }
 
-/** Replaces the copy of an earlier restore. @throws {Error} with the reason. */
+/**
+ * Copies the backup into the restore directory, replacing the copy of an earlier restore.
+ * @throws {Error} with the reason.
+ */
 export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
   const { paths, installation, log, tablespaceHome, isBackground = false } = options;
   const { restoreDirectory, dataDirectory, restoreProgramFile } = paths;
@@ -160,20 +185,25 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
     await rm(emptied, { recursive: true, force: true });
 }
 
-/** Before the recovery. Another tool's copy without a manifest passes: pgBackRest's is verified on its way. @throws {Error} if data is damaged. */
+/**
+ * Verifies the copy against its manifest, before the recovery. Another tool's backup without a manifest
+ * passes, and pgBackRest verifies its files while it restores them.
+ * @throws {Error} if data is damaged.
+ */
 export async function verifyCopy(
   { paths, installation, log }: CopyOptions,
   { kind, value }: Source,
   signal: AbortSignal,
 ): Promise<void> {
   const copy = paths.restoreDirectory;
-  // The manifest of guacamole's own backup counts also if it is missing, or if it or the label is damaged.
+  // A backup that guacamole took is always verified, so that a missing or damaged manifest or a damaged label
+  // is an error.
   const isOwn = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION}`));
   if (!isOwn && !(existsSync(join(copy, "backup_manifest")) && (await hasOwnManifest(copy)))) return;
   const { binDirectory } = installation.ofBackup(copy);
   if (!existsSync(join(binDirectory, "pg_verifybackup")))
     return log.warn("supervisor.restore.not-verified", { why: "pg_verifybackup is not installed" });
-  // Recovery checks the WAL, which may also come from the archive.
+  // The WAL is not parsed, because recovery checks it, and it may also come from the archive.
   const options = ["--quiet", "--no-parse-wal"];
   const damage = await verifyFiles({ binDirectory, copy, options, isDataOnly: true, signal });
   if (damage !== null)
@@ -182,10 +212,13 @@ export async function verifyCopy(
     );
 }
 
-/** Removes a copy that was not put in place. Nothing that the member's data has goes with it. */
+/**
+ * Removes a copy that has not replaced the member's data. Nothing that the member's data uses is removed with
+ * it.
+ */
 export async function removeCopy({ paths, log }: CopyOptions): Promise<void> {
   endLeftProgram(paths.restoreProgramFile, log);
-  // A recovery that was killed has left it read-only.
+  // A recovery that was killed has left `pg_tblspc` read-only.
   const links = join(paths.restoreDirectory, "pg_tblspc");
   if (existsSync(links) && lstatSync(links).isDirectory()) chmodSync(links, 0o700);
   await removePlaces(paths, log);

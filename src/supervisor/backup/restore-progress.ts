@@ -1,4 +1,4 @@
-/** How far a restore is, measured from its files and only while somebody asks. */
+/** Measures the progress of a restore from its files, and only when somebody asks for it. */
 import { existsSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
@@ -11,15 +11,15 @@ import type { StatePaths } from "../state-directory.ts";
 
 const MEGABYTE = 2 ** 20;
 const LOG_TAIL_BYTES = 16_384;
-/** Measuring a large copy reads many directories. */
+/** The minimum time between two measurements, because measuring a large copy reads many directories. */
 const MEASURED_MS = 2_000;
 const STILL_MS = 15_000;
 
-/** Of one restore. */
+/** The progress of one restore. */
 export class RestoreProgress {
   readonly #paths: StatePaths;
   readonly #clock: Clock;
-  /** The backup's directory. Null: a command brings it. */
+  /** The backup's directory, or null if a command fetches the backup. */
   readonly #source: string | null;
   #totalBytes: number | null = null;
   #isCopied = false;
@@ -33,17 +33,17 @@ export class RestoreProgress {
     this.#source = source;
   }
 
-  /** For how long `describe` has had nothing new to say. */
+  /** How long the progress that `describe` has seen has been unchanged. */
   get stillMs(): number {
     return this.#clock.nowMs() - this.#last.sinceMs;
   }
 
-  /** What follows the copy shows no progress. */
+  /** Records that copying is complete. The verification that follows has no measurable progress. */
   noteCopied(): void {
     this.#isCopied = true;
   }
 
-  /** A clause. Null: nothing runs. */
+  /** Describes the progress as a clause. Returns null unless the phase is `copying` or `recovering`. */
   async describe(phase: RestoreReport["phase"]): Promise<string | null> {
     if (phase !== "copying" && phase !== "recovering") return null;
     if (phase === "copying" && this.#isCopied) return "copy complete; verifying it";
@@ -56,7 +56,10 @@ export class RestoreProgress {
     return `${text}, unchanged for ${Math.round(stillMs / 1_000)} s${where}`;
   }
 
-  /** The storage may hang, so nobody waits for a measure. */
+  /**
+   * Returns the last measurement, and starts a new one in the background if one is due. The storage may hang,
+   * so no caller waits for a measurement.
+   */
   #ofCopy(): string {
     if (this.#clock.nowMs() - this.#measuredAtMs >= MEASURED_MS) {
       this.#measuredAtMs = Number.POSITIVE_INFINITY;
@@ -74,7 +77,8 @@ export class RestoreProgress {
     const { restoreDirectory } = this.#paths;
     const megabytes = (bytes: number) => Math.floor(bytes / MEGABYTE);
     const tablespaces = this.#source === null ? [] : tablespacesOf(restoreDirectory);
-    // Until they are copied, the links lead to the backup's own tablespaces.
+    // Until the tablespaces are copied, the links point to the backup's original tablespaces, which must not
+    // be counted.
     const places = [
       restoreDirectory,
       `${restoreDirectory}.tablespaces`,

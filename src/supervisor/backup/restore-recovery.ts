@@ -1,4 +1,8 @@
-/** Recovers the copy of a backup, and compares the result with the request. */
+/**
+ * Recovers the copy of a backup, and compares the result with the request. PostgreSQL also reports success
+ * when it has followed the wrong timeline or run out of WAL. A wrong result always fails, and a short one
+ * fails unless the operator has accepted it.
+ */
 
 import { copyFileSync, existsSync, lstatSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -35,23 +39,32 @@ import { CommandFailed, type CopyOptions, requireOfCluster } from "./restore-cop
 import { stopFor, whyHalfDropped } from "./restore-stop.ts";
 import { removeStateFiles } from "./state-file.ts";
 
-/** How a backup is recovered, and what is to come of it. */
+/** How a backup is recovered, and what result is expected. */
 export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> &
   RestoreExpectation & {
-    /** Nothing of the member's data makes up for what the archive lacks. */
+    /**
+     * If set, only the archive is used: a history file that the archive lacks is not taken from the member's
+     * data.
+     */
     readonly isArchiveAlone?: true;
-    /** Nobody has chosen the target, so it may lie within a DROP. */
+    /** If set, the target may lie within a DROP, because no person has chosen it. */
     readonly bearsDrops?: true;
   };
 
 export interface RecoveredCopy {
-  /** Where recovery ended, in PostgreSQL's words, and what cannot be used there. */
+  /**
+   * PostgreSQL's messages about where recovery ended, followed by the objects that are unusable at that
+   * point.
+   */
   readonly reached: string;
-  /** What it did not reach, which the operator has accepted. Null: nothing. */
+  /** What recovery did not reach, which the operator has accepted. Null if nothing is missing. */
   readonly missing: string | null;
 }
 
-/** @throws {Error} with the reason if it failed, or if the data is not what was asked for. */
+/**
+ * Recovers the copy in the restore directory.
+ * @throws {Error} with the reason if recovery fails, or if the data is not what was requested.
+ */
 export async function recoverCopy(
   { paths, installation, data, clock, isBackground = false }: CopyOptions & { readonly clock: Clock },
   how: HowToRecover,
@@ -63,11 +76,12 @@ export async function recoverCopy(
   const consent = paths.tablespacesEmptiedFile;
   const mayLinkTablespaces = !isBesideData && existsSync(consent);
   if (mayLinkTablespaces) data.noteOverwritten();
-  // It counts once: the recovery fills these directories.
+  // The operator's consent is valid only once, because the recovery fills the emptied tablespace directories.
   rmSync(consent, { force: true });
   const wal = join(restoreDirectory, "pg_wal");
   const isLinked = lstatSync(wal, { throwIfNoEntry: false })?.isSymbolicLink() === true;
-  // Somebody may have put WAL there that the archive does not have.
+  // In a restore by hand, somebody may have put WAL into the linked directory that the archive does not have.
+  // So recovery must not continue without that directory.
   if (how.target === null && isLinked && !existsSync(join(wal, "archive_status")))
     throw new Error(
       `pg_wal leads to ${readlinkSync(wal)}, which is not a WAL directory: it has no archive_status. Is its disk mounted?`,
@@ -88,7 +102,8 @@ export async function recoverCopy(
     if (command) await bridgeGaps(restoreDirectory, backup.timeline, command, signal);
   }
   const timeline = prepareTimelines(paths, how, backup);
-  // Progress is read from it, and that of an earlier recovery would show while the WAL is read ahead.
+  // Progress is read from the recovery log, so an earlier recovery's log would be shown while the WAL is read
+  // ahead.
   rmSync(recoveryLogOf(stateDirectory), { force: true });
   const archive = {
     ...{ dataDirectory: restoreDirectory, control: backup, history: how.history, signal },
@@ -159,14 +174,21 @@ export async function recoverCopy(
   throw fail(`${missing} (${reached})${wayOut}`);
 }
 
-/** The control file has whole seconds. The label is written after that checkpoint, but a tool may give it any time. */
+/**
+ * Returns when the backup started. The checkpoint time in the control file has only whole seconds.
+ * `backup_label` is written after that checkpoint, but a tool may give the file any modification time, so
+ * that time is used only within the checkpoint's second.
+ */
 async function beganAtMs(binDirectory: string, backup: string): Promise<number> {
   const checkpointMs = await readCheckpointTime(binDirectory, backup);
   const labelMs = statSync(join(backup, "backup_label"), { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
   return Math.min(checkpointMs + 1_000, Math.max(checkpointMs, Math.floor(labelMs)));
 }
 
-/** A recovery by hand names no history, and its archive may lack a number that was skipped. */
+/**
+ * Creates placeholders for the timeline numbers that the archive lacks. A restore by hand specifies no
+ * timeline history, and its archive may lack a number that was skipped.
+ */
 async function bridgeGaps(
   dataDirectory: string,
   from: TimelineId,
@@ -176,7 +198,7 @@ async function bridgeGaps(
   const restoreCommand = withAbsolutePath(command, dataDirectory);
   const path = "pg_wal/RECOVERYHISTORY";
   const file = join(dataDirectory, path);
-  // Those of an attempt that failed may lead to a timeline that this archive lacks.
+  // Placeholders from a failed attempt may lead to a timeline that this archive lacks.
   releaseTimelines(dataDirectory, from);
   await bridgeTimelines(dataDirectory, from, async (timeline) => {
     const wal = historyFileName(timeline);
@@ -190,7 +212,10 @@ async function bridgeGaps(
   });
 }
 
-/** @returns `recovery_target_timeline`. */
+/**
+ * Prepares the history files and placeholders in the copy.
+ * @returns the value for `recovery_target_timeline`.
+ */
 function prepareTimelines(
   { restoreDirectory, dataDirectory }: StatePaths,
   { history, takenTimeline, isArchiveAlone }: HowToRecover,
@@ -198,7 +223,8 @@ function prepareTimelines(
 ): string {
   if (history === undefined) return "latest";
   const name = join("pg_wal", historyFileName(history.timeline));
-  // The archive may not have it yet, and earlier moments need nothing else of that timeline.
+  // The history file is taken from the member's data, because the archive may not have it yet. A target
+  // before the start of that timeline needs no other file of it.
   if (
     isArchiveAlone !== true &&
     !existsSync(join(restoreDirectory, name)) &&
@@ -206,6 +232,7 @@ function prepareTimelines(
   )
     copyFileSync(join(dataDirectory, name), join(restoreDirectory, name));
   holdTimelines(restoreDirectory, history.timeline, takenTimeline ?? history.timeline);
-  // A number needs its history file, which no archive has of a timeline that is older than the archive.
+  // A timeline number requires its history file, which the archive lacks if the timeline is older than the
+  // archive. `current` needs no history file.
   return history.timeline === backup.timeline ? "current" : String(history.timeline);
 }

@@ -1,4 +1,10 @@
-/** Keeps a DROP that has not committed at the target out of a restore (`roadmap/0020-restores.md`). */
+/**
+ * Keeps the effects of a DROP that had not committed at the target out of a restore
+ * (`roadmap/0020-restores.md`).
+ *
+ * PostgreSQL ends a recovery to a time before the first later commit. `DROP DATABASE` and `DROP TABLESPACE`
+ * remove files before they commit, so that recovery could replay the removal without the commit.
+ */
 import type { Lsn } from "../../base/lsn.ts";
 import { type ArchiveReading, withArchive } from "../../postgres/backup/archive-source.ts";
 import { describeUnusable, type Unusable } from "../../postgres/backup/unusable-objects.ts";
@@ -6,15 +12,23 @@ import { type RecoveryEnd, readAhead } from "../../postgres/wal/read-ahead.ts";
 import { UnknownWalFormat } from "../../postgres/wal/wal-format.ts";
 
 export interface RestoreStop {
-  /** Recovery ends before this record, with the same commits as at the time. */
+  /**
+   * Recovery stops before the record at this LSN. The result has the same commits as a recovery to the target
+   * time.
+   */
   readonly lsn: Lsn;
-  /** As in `RecoveryResult`. */
+  /** The time of the first commit after the target, or null if there is none. */
   readonly nextCommitMs: number | null;
 }
 
 /**
- * @param time as PostgreSQL reads it, to the microsecond. `atMs` is the same, cut off.
- * @returns null if PostgreSQL may stop by the time, or if the WAL ends before it or cannot be read. `whyHalfDropped` judges the result.
+ * Reads the WAL around the target time, and returns an earlier LSN at which to stop if an uncommitted
+ * transaction has a visible effect after the last wanted commit.
+ *
+ * @param time the target as PostgreSQL reads it, with microseconds. `atMs` is the same time, truncated to
+ * milliseconds.
+ * @returns null if PostgreSQL can stop by the time, if the WAL ends before the target, or if the WAL cannot
+ * be read. `whyHalfDropped` checks the result afterwards.
  */
 export async function stopFor(
   archive: ArchiveReading,
@@ -27,7 +41,7 @@ export async function stopFor(
   if (read instanceof UnknownWalFormat) return null;
   const { effects, isReached, nextCommitMs } = read;
   const fromLsn = archive.control.consistentAt?.lsn ?? 0;
-  // The promotion ends the locks.
+  // Locks are ignored, because the promotion releases them.
   const first = effects.find(
     ({ kind, lsn, isAfterLastCommit }) => kind !== "lock" && isAfterLastCommit && lsn >= fromLsn,
   );
@@ -35,8 +49,9 @@ export async function stopFor(
 }
 
 /**
- * Which of these objects a DROP has taken that was under way where recovery ended, and the way out. Null: none, so the source had lost
- * them before.
+ * Returns a message with a remedy if a DROP that was in progress where recovery ended has destroyed any of
+ * the unusable objects, or if the WAL that would show this cannot be read. Returns null otherwise, since the
+ * source had then lost the objects too.
  */
 export async function whyHalfDropped(
   archive: ArchiveReading,
@@ -51,7 +66,8 @@ export async function whyHalfDropped(
   if (read.endLsn < endLsn)
     return `${lost.map(describeUnusable).join("; ")}. restore_command did not return the WAL that would show when that happened. Try again, or add --accept-shorter to continue without it`;
   const drops = read.effects.filter(({ kind }) => kind === "mark" || kind === "removal");
-  // A database is marked before its row is deleted.
+  // `DROP DATABASE` sets the database to invalid before it deletes the catalog row, so an invalid database
+  // may have no deleting transaction yet.
   const takes = (drop: (typeof drops)[number], { kind, xid }: Unusable) =>
     xid === 0 ? kind === "invalid" && drop.kind === "mark" : xid === drop.xid;
   const first = drops.find((drop) => lost.some((object) => takes(drop, object)));
@@ -62,7 +78,10 @@ export async function whyHalfDropped(
   return `the target lies within a DROP: ${taken.map(describeUnusable).join("; ")}. Restore with ${earlier}, which is before that DROP, or add --accept-shorter to continue without it`;
 }
 
-/** A restore must not depend on this reading: PostgreSQL recovers WAL of any format by itself. */
+/**
+ * Reads the WAL ahead, and returns an `UnknownWalFormat` error instead of throwing it. A restore must not
+ * depend on guacamole's WAL reader, because PostgreSQL can recover WAL of any format by itself.
+ */
 function readIfKnown(archive: ArchiveReading, end: RecoveryEnd, reach: "last-commit" | "all") {
   return withArchive(archive, (source) => readAhead(source, end, reach)).catch((error: unknown) => {
     if (error instanceof UnknownWalFormat) return error;

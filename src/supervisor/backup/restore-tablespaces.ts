@@ -1,8 +1,10 @@
 /**
- * The tablespaces of a backup that is recovered beside the member's data. Each gets a new directory inside its home, as in a clone.
+ * Manages the tablespaces of a backup that is recovered next to the member's data. As in a clone, each
+ * tablespace is copied into a new subdirectory of its location.
  *
- * Such a directory is the copy's only if a file here records it *and* the copy links to it. The links alone may still be the backup's, and
- * the record alone is also there when the copy has become the member's data.
+ * A subdirectory belongs to the copy only if `restorePlacesFile` records it *and* the copy links to it. A
+ * link alone is not enough, because it may still point to the backup's tablespace. The record alone is not
+ * enough, because it still exists after the copy has become the member's data.
  */
 import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync, symlinkSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -29,15 +31,15 @@ import type { StatePaths } from "../state-directory.ts";
 /** A tablespace of a backup. */
 export interface BackupTablespace {
   readonly oid: string;
-  /** Where its link leads. */
+  /** The real path to which the backup's link in `pg_tblspc` points. */
   readonly source: string;
-  /** The directories in there that PostgreSQL uses. */
+  /** The subdirectories of `source` that PostgreSQL uses. */
   readonly contents: readonly string[];
-  /** The directory on this host in which its copy is made. */
+  /** The tablespace's location on this host, inside which the copy is created. */
   readonly home: string;
 }
 
-/** Data of this member, which no restore changes. */
+/** Returns this member's existing data directories, which a restore must not change. */
 function inUse({ dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWorkDirectory }: StatePaths) {
   return [dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWorkDirectory].filter((each) =>
     existsSync(each),
@@ -45,10 +47,13 @@ function inUse({ dataDirectory, asideDirectory, beforeRestoreDirectory, cloneWor
 }
 
 /**
- * The tablespaces that a backup links to. One inside `pg_tblspc` (`allow_in_place_tablespaces`) is copied with the rest.
+ * Returns the tablespaces that a backup links to. An in-place tablespace inside `pg_tblspc`
+ * (`allow_in_place_tablespaces`) is not listed, because it is copied with the rest of the backup.
  *
- * @param brought the directories that a command has filled. Null: the backup is only read, so its tablespaces may lie anywhere.
- * @throws {Error} if one is missing, is not the backup's own, or has no place on this host.
+ * @param brought the directories that a restore command has filled, in which the tablespaces must lie. Null
+ * if the backup is only read, so that its tablespaces may lie anywhere.
+ * @throws {Error} if a tablespace is missing, does not belong to the backup alone, or has no location on this
+ * host.
  */
 export function tablespacesIn(
   paths: StatePaths,
@@ -91,7 +96,7 @@ export function tablespacesIn(
   });
 }
 
-/** Whether it is a link, or the directory of a database in it is. */
+/** Checks whether the directory, or a database's directory in it, is a symbolic link. */
 function hasLinks(directory: string): boolean {
   return (
     lstatSync(directory).isSymbolicLink() ||
@@ -99,7 +104,10 @@ function hasLinks(directory: string): boolean {
   );
 }
 
-/** The record comes first: after an earlier restore, the present data may have another tablespace under the same OID. */
+/**
+ * Chooses the location for a tablespace. The backup's record is preferred, because after an earlier restore
+ * the current data may have another tablespace with the same OID.
+ */
 function chooseHome(oid: string, recorded: string | undefined, present: string | undefined): string {
   const homes = [recorded, present].flatMap((each) =>
     each !== undefined && isAbsolute(each) ? [homeOf(each)] : [],
@@ -113,7 +121,10 @@ function chooseHome(oid: string, recorded: string | undefined, present: string |
   );
 }
 
-/** Makes an empty directory for each tablespace, and has the copy link to it. In one step, so that no clone chooses the same. */
+/**
+ * Creates an empty directory for each tablespace, and points the copy's links to these directories. The
+ * function is synchronous, so that no clone can choose the same directories in between.
+ */
 export function makePlaces(
   paths: StatePaths,
   tablespaces: readonly BackupTablespace[],
@@ -142,7 +153,7 @@ function placesIn(file: string, log: Log): readonly string[] {
   return readJsonOrWarn<readonly string[]>(file, log, "copies of tablespaces stay") ?? [];
 }
 
-/** The directories that were made for the present copy, by OID. */
+/** Returns the OID and the directory of each tablespace that was created for the current copy. */
 function ownPlaces(paths: StatePaths, log: Log): readonly (readonly [oid: string, place: string])[] {
   const recorded = placesIn(paths.restorePlacesFile, log);
   const used = new Set(inUse(paths).flatMap(tablespacesOf));
@@ -151,15 +162,19 @@ function ownPlaces(paths: StatePaths, log: Log): readonly (readonly [oid: string
   );
 }
 
-/** Removes the tablespaces of the copy. Its links stay, so that this can be repeated. */
+/**
+ * Removes the tablespace directories of the copy. The copy's links stay, so that an interrupted removal can
+ * be repeated.
+ */
 export async function removePlaces(paths: StatePaths, log: Log): Promise<void> {
   for (const [, place] of ownPlaces(paths, log)) await rm(place, { recursive: true, force: true });
   rmSync(paths.restorePlacesFile, { force: true });
 }
 
 /**
- * After the recovery. That may not change `pg_tblspc`, so `DROP TABLESPACE` leaves an entry there that leads to an empty directory.
- * `pg_basebackup` would take it for a tablespace, which no clone has a place for.
+ * Removes the remains of dropped tablespaces after the recovery. `pg_tblspc` is read-only during recovery, so
+ * the replay of `DROP TABLESPACE` leaves an entry that points to an empty directory. `pg_basebackup` would
+ * treat that entry as a tablespace, for which no clone has a location.
  */
 export function removeDroppedTablespaces({
   paths,

@@ -1,4 +1,7 @@
-/** A backup is recovered with its WAL inside the copy. Afterwards that WAL moves to the member's WAL disk, if it has one. */
+/**
+ * Moves the WAL of a recovered backup to the member's separate WAL disk, if it has one. During the recovery
+ * the WAL is inside the copy.
+ */
 import { existsSync, statSync, symlinkSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
@@ -13,7 +16,11 @@ import { separateWalOf } from "../replication/separate-wal.ts";
 
 const MEGABYTE = 2 ** 20;
 
-/** @returns the `walDirectory` of the swap, or null without a WAL disk. The error says why the WAL stays inside: no restore fails for that. */
+/**
+ * Moves the copy's `pg_wal` to the WAL disk, and links to it.
+ * @returns the `walDirectory` for `swapData`, or null if the member has no WAL disk. An error gives the
+ * reason why the WAL stays inside the copy, which does not fail the restore.
+ */
 export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Result<string | null, string>> {
   const { dataDirectory, restoreDirectory, restoreProgramFile } = parts.paths;
   const separate = separateWalOf(dataDirectory);
@@ -22,7 +29,8 @@ export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Res
   const [inside, outside] = [join(restoreDirectory, "pg_wal"), walDirectory + extname(restoreDirectory)];
   await rm(outside, { recursive: true, force: true });
   try {
-    // The old WAL stays on that disk until the restore is forgotten, and the new primary's grows back beside it.
+    // The old WAL stays on that disk until `restore forget`, and the new primary's WAL grows to its usual
+    // size next to it.
     const needed = (await bytesIn(inside)) + (await usualWalBytes(parts));
     if ((await freeBytesIn(dirname(outside))) < needed)
       throw new Error(`${dirname(outside)} has less than ${Math.ceil(needed / MEGABYTE)} MB free`);
@@ -44,10 +52,14 @@ export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Res
   return ok(walDirectory);
 }
 
-/** As much as the member has now, or as its settings let PostgreSQL keep. */
+/**
+ * Returns the current size of the member's WAL, or the size that its settings let PostgreSQL retain,
+ * whichever is larger.
+ */
 async function usualWalBytes({ paths, installation, configuration }: Parts): Promise<number> {
   let megabytes = 0;
-  // A value that is raised for other members says nothing of the restored data.
+  // `wal_keep_size` is ignored while it is raised for other members, because that value does not apply to the
+  // restored data.
   const isRaised = (statSync(paths.keptWalFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
   for (const name of isRaised ? ["max_wal_size"] : ["wal_keep_size", "max_wal_size"]) {
     const asked = await askProgram([
@@ -62,7 +74,10 @@ async function usualWalBytes({ paths, installation, configuration }: Parts): Pro
   return Math.max(megabytes * MEGABYTE, await bytesIn(join(paths.dataDirectory, "pg_wal")));
 }
 
-/** The WAL directory that belongs to `directory` by its name, beside the member's. Null: there is none. */
+/**
+ * Returns the directory on the WAL disk that has the same suffix as `directory`, and so holds its WAL.
+ * Returns null if there is none.
+ */
 export function walBeside(dataDirectory: string, directory: string): string | null {
   const wal = separateWalOf(dataDirectory);
   const beside = wal.ok && wal.value !== null ? wal.value + extname(directory) : null;

@@ -1,8 +1,13 @@
 /**
- * Brings an earlier state of the data back, beside the member's PostgreSQL, and puts it in place once the cluster is to have it.
+ * The supervisor's side of a point-in-time restore (`roadmap/0020-restores.md`). A backup is recovered next
+ * to the member's running PostgreSQL, and replaces the member's data only when the cluster adopts it. Data
+ * that somebody restored by hand into the data directory is called *found* data, and also waits for an
+ * operator to adopt it.
  *
- * No data is removed: what the member had is kept until somebody lets it go. Before the recovered data takes its place, the member pledges
- * for the present epoch: so its server receives nothing of what came later, and is no witness of acknowledged commits any more (F1, F3).
+ * The member's previous data is retained until an operator removes it with `restore forget`. Before the
+ * recovered data replaces it, the member pledges for the current epoch. So its server receives no WAL of the
+ * later history, and is not relied on for acknowledged commits any more (invariants F1 and F3 in
+ * `roadmap/0002-failover.md`).
  */
 
 import { existsSync } from "node:fs";
@@ -45,22 +50,24 @@ import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 import { moveWalOut, walBeside } from "./restore-wal.ts";
 
 export interface RestoringParts extends Parts {
-  /** Pledges to take no part in this epoch. */
+  /** Records a pledge to accept no more WAL of this epoch. */
   readonly pledge: (epoch: Epoch) => Promise<void>;
 }
 
+/** The record of the last restore, which is stored on disk. */
 type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
-  /** The highest timeline of the cluster, when it asked for this data. */
+  /** The highest timeline number that the cluster had used when it asked to adopt this data. */
   readonly takenTimeline?: TimelineId;
-  /** As in `Swap`. Absent: the copy has its WAL inside. */
+  /** The member's WAL directory on a separate disk, as in `Swap`. Absent if the copy has its WAL inside. */
   readonly walDirectory?: string;
 };
 
 type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
 
+/** Data in the data directory that is not what the member had, with the reason for that finding. */
 type Taken = Omit<Other, "isFading">;
 
-/** Only the data from before is left of a restore. */
+/** The report for a restore of which no record is left, but only the member's previous data. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
 const RECOVERED_FIRST = "recovery is still running; 'guacamole restore status' shows when it is ready";
 
@@ -69,14 +76,17 @@ function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
   return { phase: "in-place", target: null, reached: null, position, problem: null, foundBy: why };
 }
 
-/** Recovers data of an earlier time, and keeps what it replaces. */
+/** Recovers data of an earlier time, and retains the data that it replaces. */
 export class Restoring {
   readonly #parts: RestoringParts;
   readonly #paths: StatePaths;
   readonly #job: HostJob<Kept>;
   #progress: RestoreProgress | null = null;
   #lone: LoneRestore | null = null;
-  /** `begin` and `forget` take their time, and each has the copy to itself. */
+  /**
+   * True while `begin`, `adopt` or `forget` is running. They take time, and each needs exclusive access to
+   * the copy.
+   */
   #isChanging = false;
 
   constructor(parts: RestoringParts) {
@@ -89,7 +99,7 @@ export class Restoring {
     return this.#job.stored;
   }
 
-  /** Completes or gives up what an earlier supervisor began. */
+  /** Completes or fails the restore that an earlier supervisor left unfinished. */
   #recoverLeft(): void {
     const kept = this.#kept;
     if (kept?.phase === "moving") {
@@ -99,28 +109,34 @@ export class Restoring {
     if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
     const { restoreDirectory } = this.#paths;
     killServersIn([restoreDirectory]);
-    // What somebody brought here nobody can begin again.
+    // The recovery of found data is resumed, because nobody can start that restore again.
     if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
     else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
   }
 
-  /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
+  /**
+   * The state of data that somebody restored by hand. Null if there is no found data, or if an operator has
+   * already decided about it.
+   */
   get found(): FoundRestore | null {
     const { report } = this;
     if (report?.foundBy === undefined || report.phase === "adopted") return null;
-    // What was recovered beside the place of the data says nothing about data that is there again.
+    // If the data directory has data again, the record of found data that was moved away for recovery does
+    // not describe that data.
     if (report.phase !== "in-place" && this.#parts.data.contents().kind === "ours") return null;
     const { foundBy, phase, reached, problem } = report;
     return { foundBy, phase, reached, problem };
   }
 
   /**
-   * Before a start. Data with `recovery.signal` is recovered beside the place of the data, as in any restore.
+   * Call it before a server starts. If found data has `recovery.signal`, it is moved to the restore directory
+   * and recovered there, as in any restore.
    *
-   * @throws {RequestRefused} if there is such data: without its recovery it is the bare backup.
+   * @throws {RequestRefused} if there is such data, because without its recovery it is only the bare backup.
    */
   recoverOther(): void {
-    // No server starts on data whose WAL has not changed places yet.
+    // An interrupted swap is completed first, so that no server starts on data whose WAL directory has not
+    // been swapped yet.
     if (this.#kept?.phase === "moving") this.#putInPlace(this.#kept);
     const { data } = this.#parts;
     const { other } = data;
@@ -142,16 +158,19 @@ export class Restoring {
     throw unavailable(RECOVERED_FIRST);
   }
 
-  /** An operator wants the other data that is in place. From here on it is restored data. */
+  /**
+   * Accepts the found data in the data directory at an operator's request. From then on it is treated as
+   * restored data.
+   */
   #take(other: Taken): void {
     const kept = keptOf(other);
-    // First: whoever finds it half done finds the data again.
+    // The record is saved first. After a crash in between, the data is then recognized as found data again.
     this.#job.save(kept);
     this.#countAsRestored(kept.position);
     markDataDirectory(this.#paths.dataDirectory, other.clusterId);
   }
 
-  /** Why found data cannot be recovered beside the place of the data. */
+  /** Returns why found data cannot be moved to the restore directory for its recovery, or null if it can. */
   #whyNotBeside(): string | null {
     const { restoreDirectory } = this.#paths;
     if (existsSync(restoreDirectory))
@@ -164,25 +183,33 @@ export class Restoring {
     }
   }
 
-  /** The data here is of an earlier time, and not the cluster's yet. */
+  /** Whether the data directory has restored or found data that the cluster has not adopted yet. */
   get isUnadopted(): boolean {
     if (this.#parts.data.other !== null) return true;
     const { phase, position = null } = this.#kept ?? {};
     if (phase !== "in-place" || position === null) return false;
-    // A clone, or a reign that was followed, has replaced this entry.
+    // Restored data has a fencing entry with epoch zero. A clone, or following the primary of an epoch,
+    // replaces that entry.
     const { timelines } = this.#parts.fencing.current;
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
-  /** The data here is a backup as its recovery left it: it has received no WAL since, and begun no timeline. */
+  /**
+   * Whether the data directory holds a backup exactly as its recovery left it: the data has received no WAL
+   * and started no timeline since.
+   */
   get isRecovered(): boolean {
     const { phase, reached, position } = this.#kept ?? {};
-    // A request for a promotion may come twice, and the first one ends the phase `in-place`.
+    // The phase `adopted` is included, because a promotion request may arrive twice and the first one ends
+    // the phase `in-place`.
     const isInPlace = phase === "adopted" || (phase === "in-place" && this.isUnadopted);
     return isInPlace && reached != null && position?.timeline === this.#newestTimeline();
   }
 
-  /** The record is of a restore that an operator has begun, and whose data is not in place. */
+  /**
+   * Whether the record belongs to a restore that an operator has requested, and whose data has not replaced
+   * the member's data.
+   */
   get #isAsked(): boolean {
     return (
       this.#kept?.target != null && ["copying", "recovering", "ready", "failed"].includes(this.#kept.phase)
@@ -218,7 +245,10 @@ export class Restoring {
     return { ...report, ...(isPassedOver ? over : {}), keptIn };
   }
 
-  /** @throws {RequestRefused} unless the last restore is one without a cluster. */
+  /**
+   * The last restore, if it was started on a host without a cluster.
+   * @throws {RequestRefused} otherwise, and also if an earlier supervisor started it.
+   */
   get lone(): LoneRestore {
     if (this.#lone === null) throw unavailable("the restore was interrupted");
     return this.#lone;
@@ -256,7 +286,8 @@ export class Restoring {
 
   async describe(withOutput = false): Promise<RestoreReport | null> {
     const { restoreDirectory } = this.#paths;
-    // Beside unknown data, an operator waits for the restore that was asked for.
+    // A restore that an operator has requested is reported in preference to found data, because the operator
+    // is waiting for it.
     const report = this.#isAsked ? this.#reportOfKept() : this.report;
     if (report === null) return null;
     const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
@@ -269,7 +300,10 @@ export class Restoring {
     };
   }
 
-  /** Begins to recover a backup beside the data. It is refused at once where it cannot succeed. */
+  /**
+   * Starts to copy and recover a backup next to the member's data. A restore that cannot succeed is refused
+   * immediately.
+   */
   async #begin(request: RestoreRequest): Promise<void> {
     const { phase, foundBy } = this.#reportOfKept() ?? {};
     const isFound =
@@ -290,7 +324,7 @@ export class Restoring {
     this.#parts.data.requireRenamable();
     await requireFit(this.#parts, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
-    // A cancellation may have come during the checks.
+    // The operation may have been cancelled during the checks.
     if (!this.#job.admit(operationId, false)) return;
     const kept: Kept = {
       phase: "copying",
@@ -313,7 +347,8 @@ export class Restoring {
       this.#progress?.noteCopied();
       if (request.skipsVerify !== true) await verifyCopy(this.#parts, request.source, signal);
       if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
-      // Only the member knows how to go on, and it may be gone.
+      // The job now waits for the member's plan, which may never come. So a new supervisor must not wait for
+      // this job.
       this.#job.isWaiting = true;
       const { reached, missing, ...found } = await lone.recover(signal, () => {
         this.#job.isWaiting = false;
@@ -324,14 +359,15 @@ export class Restoring {
     });
   }
 
-  /** Recovers it as a backup tool, or somebody's hand, has configured it. */
+  /** Recovers found data with the recovery settings that a backup tool or a person has written into it. */
   #recoverFound(kept: Kept): void {
     const { restoreDirectory } = this.#paths;
     const ofCluster = this.#parts.configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null;
     this.#begun(kept, async (signal) => {
       if (!isToRecover(restoreDirectory)) return this.#recovered(kept, signal);
       const own = valueInAutoConf(restoreDirectory, "restore_command");
-      // The command stays in the backup's file, where a second attempt finds it.
+      // The adapted command is written to the backup's `postgresql.auto.conf`, so that a second attempt finds
+      // it there.
       if (own?.includes("archive-get"))
         setInAutoConf(restoreDirectory, "restore_command", inOwnDirectory(own));
       const restoreCommand = own === null && ofCluster ? inOwnDirectory(ofCluster) : null;
@@ -364,12 +400,16 @@ export class Restoring {
     if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
 
-  /** The cluster is to have the recovered data: this member's data changes places with it. */
+  /**
+   * Pledges for the epoch and swaps the member's data with the recovered data, because the cluster is about
+   * to adopt that data. Found data that is already in the data directory needs no swap.
+   */
   async #replaceData(request: Adoption): Promise<void> {
     const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
     const { data, fencing } = this.#parts;
     this.recoverOther();
-    // The request may have waited for a clone, which has replaced the data that was doubted.
+    // The request may have waited for a clone, which has replaced the data that the request's `doubt` is
+    // about.
     const isSameData = request.dataId === fencing.current.dataId;
     const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
@@ -390,13 +430,14 @@ export class Restoring {
       throw unavailable("recovery was restarted: run the command again when it has finished");
     }
     if (kept?.phase === "recovering") throw unavailable(RECOVERED_FIRST);
-    // Its WAL may lie on another disk.
+    // The copy's `pg_wal` may be a link to another disk, so its existence is checked too.
     if (kept?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
       throw unavailable(
         `this host has no recovered data to switch to${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
       );
     const timeline = kept.position?.timeline ?? 0;
-    // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
+    // Found data is exempt, because it cannot be recovered again. Its promotion takes a new timeline number
+    // anyway.
     if (timeline <= takenTimeline && kept.foundBy === undefined) {
       const problem = `the primary has changed since the recovery, and has used its timeline number ${timeline}. Begin the restore again`;
       this.#job.save({ ...kept, phase: "failed", problem });
@@ -406,21 +447,24 @@ export class Restoring {
     const { walDirectory } = kept;
     if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
       throw unavailable(`the WAL cannot be swapped, because ${dirname(walDirectory)} is not writable`);
-    // It refuses to end a primary: only a standby's data is replaced.
+    // `endStandby` refuses to stop a primary, so only a standby's data is ever replaced.
     await this.#parts.endStandby();
     await this.#parts.pledge(epoch);
     this.#parts.data.requireStopped();
-    // The backup has the marker of the member that it was made from.
+    // The backup still has the marker file of the member from which it was taken.
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
     this.#job.save({ ...kept, phase: "moving" });
     const problem = this.#putInPlace(kept);
     if (problem !== null) throw unavailable(problem);
   }
 
-  /** The data in place, if only the cluster knows that it is not what the member had. */
+  /**
+   * Returns the data in the data directory as found data, if the supervisor has not noticed itself that it
+   * differs from what the member had. The evidence is the cluster's `doubt`, or a missing fencing record.
+   */
   async #doubted(doubt: string | undefined): Promise<Taken | null> {
     const { fencing, data, installation } = this.#parts;
-    // Members of 0.3.0 name no doubt.
+    // Members of release 0.3.0 send no `doubt`.
     const why =
       doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "its fencing record is missing" : null);
     const contents = data.contents();
@@ -429,33 +473,41 @@ export class Restoring {
     return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
   }
 
-  /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */
+  /** Removes what remains of a restore: the member's previous data, and recovered data that was not used. */
   async #forget(): Promise<void> {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
       throw unavailable("the cluster has not switched to the restored data yet, so nothing is removed");
     this.#job.abort(new Error("it was cancelled with 'guacamole restore forget MEMBER'"));
-    // It would write into the directory that is being removed.
+    // A running job would write into the directory that is about to be removed.
     await this.#job.ended();
-    // First: half a copy is never adopted.
+    // The record is removed first, so that a half-removed copy can never be adopted.
     if (this.#kept?.phase !== "in-place") this.#job.save(null);
     await this.#removeCopy();
-    // While an operator has to decide about the data in place, the data from before may be the only good one.
+    // While an operator still has to decide about the data in the data directory, the previous data may be
+    // the only good copy.
     if (isUnadopted) return;
     if (existsSync(beforeRestoreDirectory)) await removeData(beforeRestoreDirectory, dataDirectory);
     await rm(beforeRestoreDirectory, { recursive: true, force: true });
     this.#job.save(null);
   }
 
-  /** A clone has replaced restored data that was changing places. Going on with that would make the clone count as restored. */
+  /**
+   * Call it when a clone has replaced the data. It fails a swap that was interrupted, because completing that
+   * swap would make the clone look like restored data.
+   */
   noteReplaced(): void {
     const kept = this.#kept;
     if (kept?.phase === "moving")
       this.#job.save({ ...kept, phase: "failed", problem: "a clone has replaced the restored data" });
   }
 
-  /** This server is about to be promoted. It takes a number above `taken`, and with restored data one that the cluster has not used. */
+  /**
+   * Call it before this server is promoted. It reserves timeline numbers, so that the promotion takes a
+   * number above `taken`, and with restored data a number that the cluster has not used. It also records
+   * restored data as adopted.
+   */
   noteAdopted(taken?: TimelineId): void {
     const kept = this.#kept;
     if (taken !== undefined) holdTimelines(this.#paths.dataDirectory, this.#newestTimeline(), taken);
@@ -478,7 +530,8 @@ export class Restoring {
     const { data, installation, configuration } = this.#parts;
     this.#job.save({ ...kept, phase: "recovering" });
     if (data.contents().kind !== "absent") return;
-    // Recovery reads the member's configuration, which was written for the major that this host had guessed.
+    // Recovery reads the member's configuration. On a host without data, that was written for a guessed major
+    // version, so it is written again for the backup's.
     installation.follow(this.#paths.restoreDirectory);
     configuration.apply();
   }
@@ -489,7 +542,7 @@ export class Restoring {
     removeDroppedTablespaces(this.#parts);
     const control = await controlOf(installation.ofBackup(restoreDirectory), restoreDirectory);
     const { timeline, checkpointLsn: lsn } = control;
-    // Found data cannot be brought again, so its only WAL is not moved.
+    // Found data cannot be copied again, so the only copy of its WAL is not moved.
     const moved = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : ok(null);
     const wal = moved.ok
       ? { ...(moved.value === null ? {} : { walDirectory: moved.value }) }
@@ -498,7 +551,11 @@ export class Restoring {
     log.info("supervisor.restore.ready", { reached: kept.reached });
   }
 
-  /** After a crash it continues where it stopped. @returns why the data from before is still in place; null: it is not. */
+  /**
+   * Swaps the recovered data into the data directory. After a crash, another call continues where the swap
+   * stopped.
+   * @returns why the previous data is still in the data directory, or null if the swap succeeded.
+   */
   #putInPlace(kept: Kept): string | null {
     const { position } = kept;
     assert(position !== null, "only data whose end is known takes the place of other data");
@@ -514,7 +571,8 @@ export class Restoring {
         beforeOldLeaves,
       });
     } catch (error) {
-      // The restored data is in place, and must not pass for the member's own. The record stays for the next attempt.
+      // The restored data is already in the data directory, and must not be mistaken for the member's
+      // previous data. The record stays in the phase `moving` for the next attempt.
       if (!existsSync(incoming)) {
         this.#countAsRestored(position);
         throw error;
@@ -529,7 +587,10 @@ export class Restoring {
     return null;
   }
 
-  /** Of no epoch: nobody follows it, and no failover takes it for the newest, unless a person says that it counts. */
+  /**
+   * Records that the data belongs to no epoch. So no standby follows it, and no failover takes it for the
+   * newest data, until an operator adopts it.
+   */
   #countAsRestored({ timeline }: Position): void {
     const { data, fencing, installation } = this.#parts;
     installation.follow(this.#paths.dataDirectory);

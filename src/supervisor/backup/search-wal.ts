@@ -14,14 +14,19 @@ import { segmentBefore } from "../../postgres/wal/read-ahead.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import type { RehearsalRun } from "./rehearse.ts";
 
-/** They limit the size of the result. */
+/** These constants limit the size of the result. */
 const [CHANGES_MAX, NAMES_MAX, RELATIONS_MAX, NOTES_MAX] = [200, 20, 200, 20];
 
 const WAL_END = `SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0' AS lsn`;
 
 const timeOf = (atMs: number) => new Date(atMs).toISOString();
 
-/** @param live the member's own server, which says where the WAL ends, and has the names. @throws {Error} with the reason. */
+/**
+ * Runs the search, and returns the changes found, with warnings about anything that was not read.
+ * @param live the member's PostgreSQL server, which provides the end of the WAL and the names of databases
+ * and tables.
+ * @throws {Error} with the reason.
+ */
 export async function searchWal(run: RehearsalRun, live: AskedServer, request: SearchRequest) {
   const { sinceMs, untilMs, minRows } = request;
   const { dataDirectory } = run.paths;
@@ -93,7 +98,11 @@ function describe(
   }));
 }
 
-/** A few segments show where the period begins. Without a backup the search goes back to the oldest file in `pg_wal` at most. */
+/**
+ * Returns the start LSN of the segment at which the search begins, which is found by sampling a few segments.
+ * The search goes back no further than the oldest backup, or without a backup than the oldest file in
+ * `pg_wal`.
+ */
 async function firstSegment(
   wal: DumpedWal,
   { oldestWal, sinceMs }: SearchRequest,

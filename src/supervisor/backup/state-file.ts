@@ -1,6 +1,6 @@
 /**
- * The encrypted cluster state and the homes of the tablespaces lie in the data directory while a backup runs. So every tool copies, checks and
- * removes them with the backup.
+ * Stores the encrypted cluster state and the list of tablespace locations in the data directory while a
+ * backup runs. So every backup tool copies, verifies and expires these files together with the backup.
  */
 
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -11,7 +11,10 @@ import { homeLine, locationsOf, NOTED_HOMES } from "../../postgres/backup/backup
 import { touchDataFile } from "../../postgres/data-files.ts";
 import { SEALED_CHARACTERS_MAX } from "../socket/line-framing.ts";
 
-/** Runs a backup. A file from before, which a crash, a clone or a rewind has left, never gets into it. */
+/**
+ * Runs `backUp` while the state files are in the data directory. Stale files from a crash, a clone or a
+ * rewind are removed first, so they never get into the backup.
+ */
 export async function withStateFile<T>(
   dataDirectory: string,
   state: SealedState | undefined,
@@ -33,14 +36,14 @@ function place(file: string, text: string): Promise<void> {
   return writeFile(file, text);
 }
 
-/** Of data that no backup reads now. */
+/** Removes the state files. No backup may be reading the data directory at that time. */
 export function removeStateFiles(dataDirectory: string): void {
   for (const name of existsSync(dataDirectory) ? readdirSync(dataDirectory) : [])
     if (name === NOTED_HOMES || keyIdsOfFile(name) !== null)
       rmSync(join(dataDirectory, name), { force: true });
 }
 
-/** @throws {Error} if the backup has none. */
+/** Returns the encrypted cluster state from a backup's directory. @throws {Error} if the backup has none. */
 export async function readStateFile(backup: string): Promise<string> {
   const name = (await readdir(backup)).find((each) => keyIdsOfFile(each) !== null);
   if (name === undefined) throw new Error("the backup has no cluster state");

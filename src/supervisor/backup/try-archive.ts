@@ -1,3 +1,4 @@
+/** Checks whether this host's PostgreSQL could archive into a directory with `guacamole wal archive`. */
 import { access, constants, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -18,7 +19,10 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 const RUN_MS_MAX = 10_000;
 const ALL_RIGHTS = constants.R_OK | constants.W_OK | constants.X_OK;
 
-/** Nothing is written, unless the request `marks` or `unmarks` the directory. */
+/**
+ * Checks the directory, and reports whether it is still empty. Nothing is written, unless the request creates
+ * the archive's marker with `marks` or removes it with `unmarks`.
+ */
 export async function tryDirectory(
   { directory, system, marks, unmarks, trial }: SupervisorRequest<"try-archive">,
   dataDirectory: string,
@@ -35,12 +39,15 @@ export async function tryDirectory(
   return { archiveProblem: null, isEmpty: isUnmarked(directory, trial) };
 }
 
-/** Why this host's PostgreSQL could not archive into the directory. Null: nothing is known against it. */
+/**
+ * Returns why this host's PostgreSQL could not archive into the directory, or null if no obstacle is known.
+ */
 export async function whyNoArchiveIn(directory: string, dataDirectory: string): Promise<string | null> {
   try {
     if (!(await stat(directory)).isDirectory()) return `${directory} is not a directory`;
     await access(directory, ALL_RIGHTS);
-    // Each file goes through it, and people make it by hand.
+    // Every archived file passes through this subdirectory, and people create it by hand, possibly with the
+    // wrong permissions.
     await unlessMissing(access(join(directory, INCOMING), ALL_RIGHTS));
   } catch (error) {
     return `PostgreSQL's system user cannot write to ${directory} (${messageOf(error)}). Make that directory, or mount its disk`;
@@ -50,15 +57,18 @@ export async function whyNoArchiveIn(directory: string, dataDirectory: string): 
     environment: { PATH: pathOfServer(dataDirectory) },
     deadlineMs: RUN_MS_MAX,
   });
-  // A release without the command prints its general help.
+  // The output is checked, because a release without this command prints its general help.
   if (ran.ok && ran.value.stdout.includes("guacamole wal archive")) return null;
-  // A restart would not mend that.
+  // A timeout gets its own message, because a restart would not help.
   if (!ran.ok && ran.error.hasTimedOut)
     return `a test run of guacamole's archive_command did not finish within ${RUN_MS_MAX / 1_000} s. The host may be overloaded: try again`;
   return "PostgreSQL was started without this release of guacamole in its PATH. Run 'guacamole restart' first";
 }
 
-/** The server may have been started by an older release, or before a takeover. */
+/**
+ * Returns the `PATH` of the running server, or of this process if the server's environment cannot be read.
+ * The two may differ if the server was started by an older release or before an adoption.
+ */
 export function pathOfServer(dataDirectory: string): string | undefined {
   const pid = readPidFile(dataDirectory)?.pid;
   const environ = pid === undefined ? null : readProcess(pid, "environ");

@@ -1,7 +1,9 @@
 /**
- * WAL that this member had not archived when its reign ended. It comes back as a standby, and PostgreSQL removes these files then, archived
- * or not. The next primary archives its own copies; of those that it had removed before, these are the last ones. So they are kept as hard
- * links until the archive has them.
+ * Preserves the WAL that this member had not archived when its epoch as primary ended.
+ *
+ * The member comes back as a standby, and PostgreSQL then removes these files whether or not they are
+ * archived. The next primary archives the copies that it has. But for files that the next primary had already
+ * removed, this member has the last copies. So they are retained as hard links until the archive has them.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -23,7 +25,7 @@ import type { ArchiveFiles } from "./archive-files.ts";
 export interface UnarchivedWalOptions {
   readonly paths: StatePaths;
   readonly data: LocalData;
-  /** As in `ArchiveStatus`, as it is known now. */
+  /** Returns the WAL file from which on the archive is currently known to have no gap, or null. */
   readonly fromWal: () => string | null;
   readonly archive: ArchiveFiles;
   readonly log: Log;
@@ -39,7 +41,10 @@ export class UnarchivedWal {
     this.#options = options;
   }
 
-  /** Call it before a server starts as a standby. If it cannot be done, the start does not wait. */
+  /**
+   * Creates hard links to the segments that are waiting to be archived. Call it before a server starts as a
+   * standby. A failure is only logged, and does not prevent the start.
+   */
   keep(): void {
     const { paths, fromWal, log } = this.#options;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
@@ -76,12 +81,16 @@ export class UnarchivedWal {
     return { files, fromWal: from.ok && typeof from.value === "string" ? from.value : null };
   }
 
-  /** @returns what the archive has in the end. @throws {RequestRefused} if it does not return the file, which then has to stay here. */
+  /**
+   * Archives one retained file.
+   * @returns what the archive has under that name afterwards.
+   * @throws {RequestRefused} if the archive does not return the file, which must then stay retained.
+   */
   async archive(request: SupervisorRequest<"archive-wal">): Promise<ArchiveAnswer> {
     const { paths, archive } = this.#options;
     const { wal } = request;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
-    // Tools for backups want it where PostgreSQL has it.
+    // Backup tools expect the file in `pg_wal`, so it is linked there for the duration of the call.
     const file = join(walDirectory, wal);
     const isLinked = !existsSync(file);
     if (isLinked) linkSync(join(this.#place(), wal), file);
@@ -102,7 +111,7 @@ export class UnarchivedWal {
     }
   }
 
-  /** The archive has it, or nobody needs it. */
+  /** Removes a retained file, because the archive has it or nobody needs it. */
   forget(wal: string): void {
     const place = this.#place();
     if (!existsSync(place)) return;
@@ -110,17 +119,23 @@ export class UnarchivedWal {
     if (readdirSync(place).every((name) => name === FROM_FILE)) rmSync(place, { recursive: true });
   }
 
-  /** They are of data that is being replaced by that of another major. */
+  /** Removes all retained files, because their data is being replaced by data of another major version. */
   forgetAll(): void {
     rmSync(this.#place(), { recursive: true, force: true });
   }
 
-  /** While there is some, PostgreSQL must not use old files again: a kept one is the same file. */
+  /**
+   * Whether any WAL is retained. PostgreSQL must not recycle WAL files meanwhile, because a hard link shares
+   * its contents with the file in `pg_wal`.
+   */
   get isKept(): boolean {
     return existsSync(this.#place());
   }
 
-  /** Hard links do not reach another disk. */
+  /**
+   * Returns the directory for the hard links. It is on the same disk as the WAL, because hard links cannot
+   * cross file systems.
+   */
   #place(): string {
     const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const wal = existsSync(dataDirectory) ? separateWalOf(dataDirectory) : null;

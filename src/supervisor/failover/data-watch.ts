@@ -1,6 +1,13 @@
 /**
- * Notes what the member's data is, and notices when other data is in its place, such as a restored backup. The verdict is computed anew
- * before each start and writes nothing, so a copy that is under way, or a volume that comes late, leaves no trace.
+ * Records what the member's data directory looks like, and notices when other data has replaced it, such as a
+ * restored backup.
+ *
+ * While a server runs, the supervisor regularly records the data's checkpoint, timeline and newest WAL. When
+ * the control file is replaced, or changes while no server runs, the data is compared with that record
+ * (`cluster/failover/noted-data.ts`).
+ *
+ * The verdict is computed anew before each start, and is not stored. So a copy that is still in progress, or
+ * a volume that is mounted late, has no lasting effect.
  */
 import { randomUUID } from "node:crypto";
 import { statSync } from "node:fs";
@@ -28,27 +35,36 @@ export interface DataWatchOptions {
   readonly installation: Installation;
   readonly fencing: FencingStore;
   readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "note" | "noted" | "other">;
-  /** The data is being replaced or repaired. */
+  /** Returns true while the data is being replaced or repaired. */
   readonly isChanging: () => boolean;
-  /** Somebody else's server works on it. */
+  /** Returns true if a PostgreSQL that guacamole does not manage runs in the data directory. */
   readonly hasStranger: () => boolean;
   readonly isRunning: () => boolean;
-  /** A server runs that nobody told to promote. One that was told can end as a primary, even after its postmaster was killed. */
+  /**
+   * Returns true if a server runs and was not asked to promote. A server that was asked can still become a
+   * primary, even after its postmaster was killed.
+   */
   readonly remainsStandby: () => boolean;
-  /** Its settings let it receive WAL. */
+  /** Returns true if the server's settings let it receive WAL. */
   readonly isFollowing: () => boolean;
-  /** No other member has data. Then a reset of the WAL overwrites nobody's commits, and is the operator's own decision. */
+  /**
+   * Returns true if no other member has data. A reset of the WAL then overwrites no other member's commits,
+   * and is the operator's own decision.
+   */
   readonly isAlone: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** How often the volume of a running server is seen, its data is noted if it has changed, and other data is tested again. */
+/**
+ * The interval at which a running server's volume is recorded as present and its data is recorded if it has
+ * changed. Data that was found to be other data is tested again at the same interval.
+ */
 const EVERY_MS = 5_000;
-/** The Raft log notes nothing of data without an id. */
+/** The shorter interval for data that has no id yet, because the Raft log records nothing about such data. */
 const WITHOUT_ID_EVERY_MS = 500;
 
-/** A control file, as it was when its data was looked at. */
+/** Identifies a version of the control file by its inode and its modification time. */
 interface ControlFile {
   readonly inode: number;
   readonly writtenAtMs: number;
@@ -62,10 +78,16 @@ export class DataWatch {
   #checking: Promise<void> | null = null;
   #checked = NEVER;
   #isNoting = false;
-  /** The running server was seen with the sentinel. `pg_resetwal` cannot run before that server ends, whatever files are deleted. */
+  /**
+   * True once the running server was seen with the reset sentinel. `pg_resetwal` cannot run before that
+   * server exits, so a sentinel that is deleted meanwhile is no evidence of a reset.
+   */
   #isServerCleared = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
-  /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
+  /**
+   * What was last recorded for the running server, all of which is synced to disk. `signs` is the change key
+   * from before the data was read.
+   */
   #last: { readonly read: ReadTrace; readonly tail: WalTail | undefined; readonly signs: string } | null =
     null;
 
@@ -74,7 +96,10 @@ export class DataWatch {
     this.presence = new PresenceBook(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
   }
 
-  /** Call it at each look. It never rejects: a look tells what is known. */
+  /**
+   * Checks the data, and must be called at each check of the supervisor. It never rejects, so that the
+   * supervisor can still report what is known.
+   */
   async look(): Promise<void> {
     try {
       await this.#look();
@@ -83,26 +108,35 @@ export class DataWatch {
     }
   }
 
-  /** In place of `look`, when a server has ended. */
+  /** Checks the data after a server has exited. Call it instead of the regular check. */
   lookAfterEnd(): Promise<void> {
     if (this.#isServerCleared && this.#options.data.other === null) this.#placeSentinel();
     this.#isServerCleared = false;
     return this.look();
   }
 
-  /** In place of `look`, while the same server runs on a directory that is known to be unchanged. */
+  /**
+   * Records the data if that is due, without checking whether it was replaced. Call it instead of the regular
+   * check while the same server runs on a directory that is known to be unchanged.
+   */
   glance(): void {
     if (this.#options.clock.nowMs() - this.#readAtMs >= EVERY_MS) this.#noteInTurn();
   }
 
-  /** Call it before the data is started or adopted: files may have changed beside an unchanged control file. */
+  /**
+   * Checks the data even if its control file is unchanged, because other files may have changed. Call it
+   * before the data is started or adopted.
+   */
   async lookAnew(): Promise<void> {
     await this.look();
     this.#checked = { ...this.#checked, writtenAtMs: 0 };
     await this.#look();
   }
 
-  /** It waits for the disk only if the data may be another. */
+  /**
+   * Compares the data with its record if it may have been replaced, and waits for that comparison. Otherwise
+   * it at most starts a new record in the background.
+   */
   async #look(): Promise<void> {
     const { data, fencing, clock, isChanging, hasStranger, isRunning } = this.#options;
     const file = this.#controlFile();
@@ -125,7 +159,10 @@ export class DataWatch {
     return this.#checking;
   }
 
-  /** Somebody may have reset the WAL and started a server by hand since the last look. */
+  /**
+   * Checks whether the recorded sentinel is missing, and the running server was never seen with it. Somebody
+   * may have reset the WAL and started a server by hand since the last check.
+   */
   #hasLostSentinel(): boolean {
     const { data, paths } = this.#options;
     if (data.other !== null || data.noted?.hasSentinel !== true) return false;
@@ -133,7 +170,11 @@ export class DataWatch {
     return !this.#isServerCleared;
   }
 
-  /** @returns whether the data has the sentinel. A full disk must not keep the rest from being noted. */
+  /**
+   * Creates the reset sentinel, unless no other member has data. A failure is only logged, because a full
+   * disk must not prevent the rest of the record.
+   * @returns whether the data has the sentinel.
+   */
   #placeSentinel(): boolean {
     const { paths, isAlone, isRunning, log } = this.#options;
     if (isAlone()) return false;
@@ -150,13 +191,15 @@ export class DataWatch {
   async #check(file: ControlFile): Promise<void> {
     const { data, fencing, clock, log } = this.#options;
     this.#last = null;
-    // A note of the running server may still be written meanwhile, with a page that was not looked for.
+    // The record is taken before the read. A new record of the running server may be written meanwhile, with
+    // a WAL page that the read has not searched for.
     const before = data.noted;
     const read = await this.#read(file, before);
     if (read === null) return;
     const { found } = read;
     const { walEpoch, dataId } = fencing.current;
-    // Of this very system, in the epoch whose WAL the member has. Otherwise the note says nothing of the data.
+    // The record applies only if it is of the same system, and of the epoch whose WAL the member has.
+    // Otherwise it says nothing about this data.
     const isOfData = before?.systemIdentifier === found.systemIdentifier && before.walEpoch === walEpoch;
     const noted = isOfData ? before : null;
     const clusterId = found.marker?.clusterId ?? noted?.clusterId;
@@ -167,19 +210,22 @@ export class DataWatch {
     this.#checked = file;
     if (other !== null) this.#readAtMs = clock.nowMs();
     if (other !== null && other.why !== wasOther) log.warn("supervisor.restore.found", { why: other.why });
-    // A damaged directory that was copied looks like this.
-    // The tail stays: a newer one may not be on the disk yet.
+    // Data that needs a clone is not recorded, because a copy of a damaged directory passes the comparison
+    // too. The recorded tail is retained, because a newer one may not be on disk yet.
     if (other === null && data.needsClone === null) this.#note(read, noted?.tail);
   }
 
-  /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
+  /**
+   * Reads the data's trace. Returns null if it cannot be read, or if the data was replaced, is being changed,
+   * or was found to need a clone meanwhile.
+   */
   async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
     const { paths, installation, isChanging, data } = this.#options;
     const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, noted);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
-  /** Beside everything else: a disk that hangs holds up nobody. */
+  /** Records the running server's data in the background, so that a disk that hangs delays no request. */
   #noteInTurn(): void {
     const { clock, log } = this.#options;
     if (this.#isNoting) return;
@@ -199,20 +245,27 @@ export class DataWatch {
     const signs = this.#signs(last?.read.growing ?? []);
     const read = signs === last?.signs ? last.read : await this.#read(this.#checked, null);
     if (read === null) return;
-    // What is noted must survive a power failure, or the data would seem to be another.
+    // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
+    // be other data.
     if (!Bun.deepEquals(read.found, last?.read.found))
       await syncPath(join(paths.dataDirectory, "global", "pg_control"));
     const tail = read === last?.read ? last.tail : await this.#syncWal(read);
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
     if (!isSame || walEpoch !== fencing.current.walEpoch) return;
     this.#note(read, tail);
-    // Also on an idle volume: the next commit may be the host's last, and no note of the Raft log comes after it.
-    // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
+    // The volume is recorded as present even while it is idle: the next commit may be the host's last, and
+    // the Raft log would record nothing after it.
+    //
+    // A standby with unknown data follows no primary, so it is not recorded as present. Its gap in the
+    // presence therefore stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
     this.#last = { read, tail, signs };
   }
 
-  /** @returns what comes after the newest page. Both are on the disk then. */
+  /**
+   * Syncs the newest complete WAL page and the records after it.
+   * @returns the tail, which describes those records.
+   */
   async #syncWal({ newest, form }: ReadTrace): Promise<WalTail | undefined> {
     if (newest === null) return undefined;
     const after = await walTailAfter(newest, form);
@@ -220,7 +273,9 @@ export class DataWatch {
     return after?.tail;
   }
 
-  /** All that a note and the presence depend on. It reads no WAL. */
+  /**
+   * Returns a key that changes with everything on which the record and the presence depend. It reads no WAL.
+   */
   #signs(walFiles: readonly string[]): string {
     const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;
     const { dataDirectory } = paths;
@@ -235,17 +290,20 @@ export class DataWatch {
     const { walEpoch } = fencing.current;
     if (marker === null) return;
     const { clusterId } = marker;
-    // A fencing state without a record of WAL is about no data yet.
+    // A fencing state that has no WAL epoch yet is not about any data, so it gets no data id.
     if (walEpoch !== EPOCH_ZERO) {
       const dataId = fencing.current.dataId ?? marker.dataId ?? randomUUID();
       fencing.keep({ ...fencing.current, dataId });
       if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
     }
-    // A base backup has no sentinel, and the note of the data before it stays until the backup has started.
+    // A base backup has no sentinel, so it gets one at once. The record of the previous data, which expects a
+    // sentinel, stays until a server has started on the backup.
     if (found.isBackup) this.#placeSentinel();
-    // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
+    // Two states are not recorded, because they are about to change. A base backup's first start goes back to
+    // where the backup began, and a standby that may have been asked to promote turns into a primary.
     if (found.isBackup || !(isPrimary || remainsStandby())) return;
-    // `pg_resetwal` may still be at work: it writes the control file first, and removes the sentinel later.
+    // With `wal_level = minimal`, `pg_resetwal` may still be running: it writes the control file first, and
+    // removes the sentinel later.
     if (isMinimal) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
     data.note({
@@ -259,7 +317,7 @@ export class DataWatch {
     });
   }
 
-  /** Null: there is no data, or none that these programs can read. */
+  /** Returns null if there is no data, or if the data is not of the installed major version of PostgreSQL. */
   #controlFile(): ControlFile | null {
     const { paths, installation } = this.#options;
     if (majorOfData(paths.dataDirectory) !== installation.major) return null;

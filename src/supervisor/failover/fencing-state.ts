@@ -1,3 +1,13 @@
+/**
+ * The supervisor's fencing state, and the rules that follow from it.
+ *
+ * A *pledge* is the promise to receive no more WAL of an epoch or of any older one. A failover counts pledges
+ * to be sure that the old primary cannot get another commit acknowledged. So a pledge is on disk before
+ * anybody learns of it, and is never withdrawn (F3).
+ *
+ * The state also records the newest epoch that the supervisor has seen, and the epochs that wrote the WAL in
+ * its data directory.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
@@ -7,10 +17,7 @@ import type { FencingState } from "../../cluster/observation.ts";
 import { reserveRoom, writeReserved } from "../../disk/durable-file.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../socket/protocol.ts";
 
-/**
- * The supervisor's pledges, and the rules that follow from them. A pledge is on disk before anybody learns of it, and is never
- * withdrawn (F3).
- */
+/** The reason why the fencing state forbids a request. */
 export interface Refusal {
   readonly code: SupervisorErrorCode;
   readonly message: string;
@@ -23,7 +30,10 @@ export const INITIAL_FENCING_STATE: FencingState = {
   timelines: [],
 };
 
-/** Refuses requests of an epoch that has a successor. */
+/**
+ * Refuses a request for an epoch that is older than the newest one that this supervisor knows. Returns null
+ * if the request is allowed.
+ */
 export function refuseStale(state: FencingState, epoch: Epoch): Refusal | null {
   if (epoch >= state.newestEpoch) return null;
   return {
@@ -32,7 +42,10 @@ export function refuseStale(state: FencingState, epoch: Epoch): Refusal | null {
   };
 }
 
-/** After a pledge, no WAL of that epoch is received, and no server is promoted in it. */
+/**
+ * Refuses a request for a stale epoch or for a pledged one: after a pledge, no WAL of that epoch is received,
+ * and no server is promoted in it. Returns null if the request is allowed.
+ */
 export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null {
   const stale = refuseStale(state, epoch);
   if (stale !== null) return stale;
@@ -43,36 +56,41 @@ export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null
   };
 }
 
-/** After this supervisor has heard of an epoch. */
+/** Returns the state after this supervisor has learned of `epoch`. */
 export function withNewest(state: FencingState, epoch: Epoch): FencingState {
   return { ...state, newestEpoch: later(state.newestEpoch, epoch) };
 }
 
-/** After the settings of an epoch were taken. */
+/** Returns the state after the supervisor has accepted the settings of an epoch. */
 export function withSettings(
   state: FencingState,
   request: Pick<SupervisorRequest<"configure">, "epoch" | "timelines" | "settings" | "promotes">,
 ): FencingState {
   if (receivesWal(request.settings)) return withWal(state, request);
-  // The promotion notes its epoch in the same request, and until then the pledge keeps out all that is known here.
+  // This write can be skipped if a promotion follows in the same request and records the epoch. Until then,
+  // the pledge already refuses every epoch that this supervisor knows.
   const isNotedNext = request.promotes !== undefined && state.pledgedEpoch >= state.newestEpoch;
   return isNotedNext ? state : withNewest(state, request.epoch);
 }
 
 /**
- * Whether new settings are used before they are synced. Those that a power cut may bring back are pledged away, so they let no WAL in. A
- * promotion syncs their directory first, so no primary gets them back.
+ * Checks whether new settings may be used before they are synced to disk. That is safe if the previous
+ * settings, which a power failure may bring back, are of a pledged epoch, because they then let no WAL in. A
+ * promotion syncs the settings' directory first, so a primary never gets the previous settings back.
  */
 export function maySyncLater(state: FencingState, keptEpoch: Epoch | undefined, epoch: Epoch): boolean {
   return keptEpoch !== undefined && keptEpoch <= state.pledgedEpoch && epoch > state.pledgedEpoch;
 }
 
-/** After a pledge for `epoch` and all older ones. */
+/** Returns the state after a pledge for `epoch` and all older epochs. */
 export function withPledge(state: FencingState, epoch: Epoch): FencingState {
   return { ...withNewest(state, epoch), pledgedEpoch: later(state.pledgedEpoch, epoch) };
 }
 
-/** Before WAL of an epoch is received: the epoch, and which epochs wrote its earlier timelines. */
+/**
+ * Returns the state that must be stored before WAL of an epoch is received. It records the epoch, and which
+ * epochs wrote the earlier timelines of its history.
+ */
 export function withWal(
   state: FencingState,
   reign: { readonly epoch: Epoch; readonly timelines: readonly TimelineEpoch[] },
@@ -81,26 +99,35 @@ export function withWal(
   return { ...withNewest(state, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
 }
 
-/** After a clone has taken the place of the data. @param notedId what the Raft log knows as this member's directory. */
+/**
+ * Returns the state after a clone has replaced the data.
+ * @param recordedId the id that the Raft log has for this member's data directory.
+ */
 export function withNewData(state: FencingState, dataId: string, notedId?: string): FencingState {
   const ids = [...(state.formerDataIds ?? []), state.dataId, notedId].filter((id) => id !== undefined);
   const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
   return { ...state, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
 }
 
-/** The Raft log notes a new directory as soon as it streams, so few clones come in between. */
+/**
+ * How many ids of replaced data directories are retained. The Raft log records a new directory as soon as its
+ * server streams, so only a few clones can happen in between.
+ */
 const FORMER_IDS_MAX = 4;
 
 function later(a: Epoch, b: Epoch): Epoch {
   return a > b ? a : b;
 }
 
-/** The pledges on disk and in memory. */
+/** Holds the fencing state in memory, and stores each change on disk. */
 export class FencingStore {
   readonly #file: string;
   #state: FencingState;
 
-  /** @throws {Error} if the file is damaged: without its pledges a supervisor must not act. */
+  /**
+   * Reads the state from `file`.
+   * @throws {Error} if the file is damaged, because a supervisor must not act without knowing its pledges.
+   */
   constructor(file: string) {
     this.#file = file;
     this.#state = existsSync(file)
@@ -113,7 +140,7 @@ export class FencingStore {
     return this.#state;
   }
 
-  /** On return the pledges survive every crash. */
+  /** Stores the state durably. When this method returns, the pledges survive any crash. */
   keep(state: FencingState): void {
     if (JSON.stringify(state) === JSON.stringify(this.#state)) return;
     writeReserved(this.#file, `${JSON.stringify(state)}\n`, 0o600);
@@ -121,13 +148,19 @@ export class FencingStore {
     this.#reserve();
   }
 
-  /** A pledge must be possible on a full disk too: a failover may wait for this member. */
+  /**
+   * Reserves disk space for the next write. A pledge must be possible on a full disk too, because a failover
+   * may be waiting for this member.
+   */
   #reserve(): void {
     reserveRoom(this.#file, JSON.stringify(this.#state).length, 0o600);
   }
 }
 
-/** @throws {Error} with the name of the file. */
+/**
+ * Parses the contents of the fencing state's file.
+ * @throws {Error} that names the file, if the contents are damaged.
+ */
 export function parseFencingState(text: string, file: string): FencingState {
   const damaged = new Error(
     `${file} is damaged. It holds this member's fencing state, so guacamole cannot manage PostgreSQL without it. ` +

@@ -4,25 +4,28 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { readJson } from "../json-file.ts";
 import type { Lease } from "./lease.ts";
 
-/** A lease in the form for the next supervisor of this boot. */
+/** A lease as it is stored for the next supervisor that runs during the same boot of the host. */
 export interface KeptLease extends Lease {
   readonly bootId: string;
-  /** PostgreSQL runs as primary under it, or was about to. */
+  /** True if PostgreSQL runs as primary under the lease, or was about to. */
   readonly isReigning: boolean;
 }
 
 /**
- * Stores the lease for the next supervisor, never synchronously: a disk that hangs must not delay the end of a lease. It is not synced
- * either, because after another boot no PostgreSQL runs.
+ * Stores the lease for the next supervisor. The write is always asynchronous, because a disk that hangs must
+ * not delay the expiry of a lease. The file is not synced either, because no PostgreSQL runs after a reboot.
  *
- * Only the latest value is written. An older one on disk ends earlier, which is safe.
+ * Only the latest lease is written. An older lease on disk expires earlier, which is safe.
  */
 export class LeaseFile {
-  /** The file's contents at the start, of whatever boot. The error says why they are unknown. */
+  /**
+   * The lease that the file had when this process started, which may be of an earlier boot. An error
+   * describes why the file could not be read.
+   */
   readonly kept: Result<KeptLease | null, string>;
   readonly #path: string;
   #wanted: KeptLease | null = null;
-  /** Undefined: the file cannot be read. */
+  /** The lease that is in the file, or null if there is none. Undefined if the file could not be read. */
   #written: KeptLease | null | undefined;
   #writing: Promise<void> | null = null;
 
@@ -33,7 +36,7 @@ export class LeaseFile {
     this.#wanted = this.#written ?? null;
   }
 
-  /** Resolves when this lease, or a newer one, is written. */
+  /** Stores the lease, or removes the file for null. Resolves when this value, or a newer one, is written. */
   async keep(lease: KeptLease | null): Promise<void> {
     this.#wanted = lease;
     while (this.#written !== this.#wanted) {

@@ -1,3 +1,13 @@
+/**
+ * Enforces the primary's lease in the supervisor.
+ *
+ * A primary that acknowledges commits without standbys cannot be fenced by pledges. Instead it may run only
+ * while it holds a lease from the leader, and the leader appoints no successor while that lease can be valid
+ * (F6).
+ *
+ * So PostgreSQL must have stopped when the lease expires. The supervisor ensures that by the host's own
+ * clock, even if the member hangs. It stores the lease, so that a new supervisor continues to enforce it.
+ */
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Postmaster } from "../postmaster.ts";
@@ -15,47 +25,62 @@ export interface LeaseKeeperOptions {
   readonly postmaster: Postmaster;
   readonly watchdog: Watchdog;
   readonly log: Log;
-  /** PostgreSQL runs and can still commit, and its directory says that it was promoted. */
+  /**
+   * Returns true if PostgreSQL runs and can still commit, and its data directory shows that it was promoted.
+   */
   readonly isPrimary: () => boolean;
-  /** This epoch was pledged away: its lease is not extended, and no server is promoted in it. */
+  /**
+   * Returns true if the supervisor has pledged for this epoch. The epoch's lease is then not extended, and no
+   * server is promoted in it.
+   */
   readonly isPledged: (epoch: Epoch) => boolean;
-  /** Called often while PostgreSQL is primary under a lease. `restedMs`: for so long before, it was not meant to be called. */
+  /**
+   * Called at each tick while PostgreSQL is primary under a lease. Its second argument is the part of the
+   * time since the previous tick in which ticks were suspended on purpose.
+   */
   readonly onReigning: (lease: Lease, restedMs: number) => void;
-  /** The lease under which PostgreSQL is primary, or null. Told at each change, before any file is touched for it. */
+  /**
+   * Called at each change with the lease under which PostgreSQL is primary, or with null if there is none.
+   * The call comes before any file is written for the change.
+   */
   readonly onLease: (lease: Lease | null) => void;
-  /** The lease has ended, and so has the PostgreSQL that needed it. */
+  /** Called when the lease has expired and the PostgreSQL that needed it has stopped. */
   readonly onEnded: (epoch: Epoch) => void;
 }
 
 const TICK_MS = 20;
-/** For this part of a lease after its stamp there is nothing to do: the next extension comes sooner, and a silent member is borne longer. */
+/**
+ * The share of a lease, counted from its stamp, during which no ticks are needed. The next extension normally
+ * comes sooner, and an unresponsive member is tolerated for longer.
+ */
 const REST_SHARE = 1 / 6;
 
 /**
- * Enforces the lease, even if the member hangs: PostgreSQL is stopped before the lease ends. The end is checked by the host's own time,
- * in ticks that begin when an extension is overdue.
+ * Stops PostgreSQL before its lease expires, even if the member hangs. The expiry is checked against the
+ * host's own clock, in ticks that start when an extension is overdue.
  */
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   readonly #file: LeaseFile;
   #lease: Lease | null = null;
-  /** PostgreSQL is primary under the lease, or was when it was given. */
+  /** True if PostgreSQL is primary under the lease, or was when the lease was granted. */
   #isReigning = false;
   #isEnding = false;
   #isTicking = false;
-  /** The last time without ticks, by the host's time. */
+  /** The latest period in which ticks are suspended, by the host's clock. */
   #rest = { fromMs: 0, untilMs: 0 };
   #tickedAtMs = 0;
   readonly #alarm = new HostAlarm(() => this.#tickAndWait());
 
-  /** Continues with the lease of an earlier supervisor of this boot. */
+  /** Continues to enforce the lease that an earlier supervisor stored during this boot of the host. */
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
     this.#file = new LeaseFile(options.leaseFile);
     const { hostTime, postmaster, log } = options;
     const read = this.#file.kept;
     if (!read.ok) {
-      // There was a lease with an unknown end. A running PostgreSQL may be primary under it, so the lease counts as ended (F6).
+      // The file is damaged, so there was a lease whose expiry is unknown. A running PostgreSQL may be
+      // primary under that lease, so the lease counts as expired (F6).
       const isReigning = postmaster.running !== null;
       const taken = isReigning ? "the lease of the running PostgreSQL has expired" : "there is no lease";
       log.warn("supervisor.file.damaged", { message: read.error, taken });
@@ -68,7 +93,8 @@ export class LeaseKeeper {
     const kept = read.value;
     if (kept === null) return;
     if (kept.bootId !== hostTime.bootId) {
-      // Of another boot: the lease has ended, and so has every PostgreSQL under it.
+      // The stored lease is of an earlier boot. It has expired, and no PostgreSQL runs under it any more, so
+      // the file is removed.
       this.#keep();
       return;
     }
@@ -80,7 +106,10 @@ export class LeaseKeeper {
     this.#startTicking();
   }
 
-  /** The valid lease, for a status. Null while PostgreSQL is being stopped at its end, and after a pledge. */
+  /**
+   * The valid lease, for the supervisor's status. Null if there is none, while PostgreSQL is being stopped
+   * for the lease's expiry, and after a pledge for its epoch.
+   */
   get held(): NonNullable<SupervisorReport["lease"]> | null {
     const nowMs = this.#options.hostTime.nowMs();
     if (this.#isEnding || !isStanding(this.#lease, nowMs)) return null;
@@ -88,17 +117,21 @@ export class LeaseKeeper {
     return this.#options.isPledged(epoch) ? null : { epoch, remainingMs: untilMs - nowMs };
   }
 
-  /** Whether there is a PostgreSQL whose lease must be enforced, even if that was pledged away or is about to end. */
+  /**
+   * True if there is a PostgreSQL whose lease must be enforced, even if the lease's epoch is pledged or the
+   * lease is about to expire.
+   */
   get isHolding(): boolean {
     return this.#lease !== null && this.#mayReign();
   }
 
   /**
-   * When this resolves, the next supervisor would enforce a lease too, although perhaps not its last extension. The lease on disk may
-   * end earlier, never later.
+   * Extends the lease. When the promise resolves, the next supervisor would enforce the lease too, although
+   * perhaps without the latest extension. The lease on disk may expire earlier than the one in memory, but
+   * never later.
    */
   async extend(extension: LeaseExtension): Promise<void> {
-    // A shutdown is not undone: a moment later the server is a standby.
+    // An extension does not cancel a shutdown that has started. The server will be a standby a moment later.
     if (this.#isEnding) return;
     const { hostTime, isPrimary } = this.#options;
     const lease = extended(this.#lease, extension, hostTime.nowMs());
@@ -111,16 +144,18 @@ export class LeaseKeeper {
     this.#tell();
     this.#rest = { fromMs: hostTime.nowMs(), untilMs: lease.untilMs - lease.durationMs * (1 - REST_SHARE) };
     this.#isTicking = true;
-    // At once: the watchdog device is fed only while much of the lease is left.
+    // The first tick comes at once, because the watchdog device is fed only while much of the lease remains.
     this.#tickAndWait();
     if (isKnown) this.#keep();
     else await this.#file.keep(this.#kept());
   }
 
   /**
-   * Call it before PostgreSQL becomes primary under the lease of `epoch`. When this resolves, the next supervisor knows it too.
+   * Must be called before PostgreSQL becomes primary under the lease of `epoch`. When the promise resolves,
+   * the next supervisor would know of that too.
    *
-   * @throws {RequestRefused} `no-lease`, or `no-watchdog` if one is required and does not work.
+   * @throws {RequestRefused} `no-lease` without a valid lease, or `no-watchdog` if a watchdog device is
+   * required and does not work.
    */
   async beginReign(epoch: Epoch): Promise<void> {
     const lease = this.#requireStanding(epoch);
@@ -132,14 +167,19 @@ export class LeaseKeeper {
     this.#requireStanding(epoch);
   }
 
-  /** Standbys acknowledge commits again, so PostgreSQL needs no lease for `epoch`. */
+  /**
+   * Drops the lease, because standbys acknowledge commits again and PostgreSQL needs no lease for `epoch`.
+   */
   release(epoch: Epoch): void {
     if (this.#lease === null || this.#lease.epoch > epoch || this.#isEnding) return;
     this.#drop();
     this.#options.log.info("supervisor.lease.released", { epoch });
   }
 
-  /** The old server commits nothing any more, and the next one starts as a standby. */
+  /**
+   * Records that PostgreSQL is no longer primary under the lease: the old server cannot commit any more, and
+   * the next one starts as a standby.
+   */
   reignIsOver(): void {
     if (!this.#isReigning) return;
     this.#isReigning = false;
@@ -148,7 +188,10 @@ export class LeaseKeeper {
     this.#keep();
   }
 
-  /** Checks the time. @returns whether PostgreSQL is being stopped because the lease ends. */
+  /**
+   * Starts to stop PostgreSQL if the lease is about to expire, and otherwise feeds the watchdog device.
+   * @returns whether PostgreSQL is being stopped because of the lease.
+   */
   tick(): boolean {
     const lease = this.#lease;
     if (lease === null) {
@@ -156,7 +199,9 @@ export class LeaseKeeper {
       return false;
     }
     const { hostTime, watchdog, onReigning, postmaster, log } = this.#options;
-    // Force would only cost the last checkpoint, as when all hosts end together and the majority goes first.
+    // A server that is shutting down and cannot commit any more needs no forced stop, which would only cost
+    // it its last checkpoint. That happens when all hosts shut down together, and the Raft majority is lost
+    // first.
     if (postmaster.commitsNoMore) this.reignIsOver();
     const nowMs = hostTime.nowMs();
     const { fromMs, untilMs } = this.#rest;
@@ -175,7 +220,7 @@ export class LeaseKeeper {
     return false;
   }
 
-  /** The member has ended, so no extension is to be expected. */
+  /** Resumes the ticks at once, because the member process has exited and no extension is to be expected. */
   endRest(): void {
     this.#rest = { ...this.#rest, untilMs: Math.min(this.#rest.untilMs, this.#options.hostTime.nowMs()) };
     if (this.#isTicking) this.#tickAndWait();
@@ -203,7 +248,10 @@ export class LeaseKeeper {
     throw new RequestRefused("no-lease", `this member holds no valid lease as primary (epoch ${epoch})`);
   }
 
-  /** Acts before it writes or logs anything, because the disk may hang. */
+  /**
+   * Stops PostgreSQL and drops the lease. The stop comes before anything is written or logged, because the
+   * disk may hang.
+   */
   async #end(lease: Lease, nowMs: number): Promise<void> {
     const { postmaster, hostTime, onEnded, log } = this.#options;
     this.#isEnding = true;
@@ -218,7 +266,7 @@ export class LeaseKeeper {
         onEnded(epoch);
         log.warn("supervisor.lease.ended", fields);
       } else {
-        // Repeated at the next tick. The watchdog device is not fed any more.
+        // The stop is repeated at the next tick. The watchdog device is not fed any more.
         log.error("supervisor.lease.not-ended", fields);
       }
     } finally {
@@ -250,7 +298,8 @@ export class LeaseKeeper {
 
   #keep(): void {
     this.#file.keep(this.#kept()).catch((error: unknown) => {
-      // The lease on disk ends earlier, which is safe. This process uses the one in memory.
+      // After a failed write the lease on disk expires earlier, which is safe. This process uses the lease in
+      // memory.
       this.#options.log.warn("supervisor.lease.not-kept", { error: String(error) });
     });
   }

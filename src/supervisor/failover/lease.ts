@@ -1,45 +1,61 @@
 /**
- * The times of a lease: pure functions of the host's own time, in milliseconds.
+ * Computes the times of a lease, with pure functions of the host's own clock in milliseconds.
  *
- * Without standbys that acknowledge commits, PostgreSQL may be primary only under a lease. It ends by itself. The leader, on another
- * host, waits longer than it can last, so here it may only end too early.
+ * Without standbys that acknowledge commits, PostgreSQL may be primary only under a lease, which expires
+ * unless it is extended. The leader, on another host, waits for longer than the lease can last. So this host
+ * may end a lease too early, but never too late.
  */
 import type { Epoch } from "../../base/ids.ts";
 
-/** PostgreSQL may be primary in `epoch` until `untilMs`. */
+/** The permission for PostgreSQL to be primary in `epoch` until `untilMs`. */
 export interface Lease {
   readonly epoch: Epoch;
   readonly untilMs: number;
-  /** The duration from the last stamp on. The times of the shutdown depend on it. */
+  /** The duration of the lease, counted from its last stamp. The timing of the shutdown depends on it. */
   readonly durationMs: number;
 }
 
 export interface LeaseExtension {
   readonly epoch: Epoch;
-  /** The host's time in a status of this boot. */
+  /**
+   * The time by this host's clock at which it made the status that the leader has confirmed. It is valid only
+   * during the same boot.
+   */
   readonly stampMs: number;
   readonly durationMs: number;
 }
 
-/** How long before the end of the lease the shutdown starts: a third of a short lease, a second of a long one. */
+/**
+ * Returns how long before the lease's expiry the shutdown starts: a third of a short lease, and one second of
+ * a long one.
+ */
 export function stopBudgetMs(durationMs: number): number {
   return Math.min(1_000, durationMs / 3);
 }
 
-/** The part of that time in which connected standbys still receive WAL. The rest is for the immediate stop. */
+/**
+ * The share of the remaining lease that is given to the fast shutdown, in which connected standbys still
+ * receive WAL. The rest is for the immediate shutdown.
+ */
 const FAST_SHARE = 0.7;
 
-/** When the shutdown of PostgreSQL starts. */
+/** Returns the time at which the shutdown of PostgreSQL starts. */
 export function stopsAtMs(lease: Lease): number {
   return lease.untilMs - stopBudgetMs(lease.durationMs);
 }
 
-/** Whether PostgreSQL may (still) become primary under this lease: it has not ended, and the shutdown has not started. */
+/**
+ * Checks whether PostgreSQL may become or stay primary under this lease, which is so until the shutdown is
+ * due.
+ */
 export function isStanding(lease: Lease | null, nowMs: number): lease is Lease {
   return lease !== null && nowMs < stopsAtMs(lease);
 }
 
-/** The time limits of the fast stop and of the immediate one, after which PostgreSQL is killed. */
+/**
+ * Returns the time limits of the fast shutdown and of the immediate shutdown that follows it. After both,
+ * PostgreSQL is killed.
+ */
 export function stopTimes(
   lease: Lease,
   nowMs: number,
@@ -50,8 +66,9 @@ export function stopTimes(
 }
 
 /**
- * The lease after an extension. It never gets shorter. A stamp that is too old, lies in the future (of another boot), or is of an older
- * epoch has no effect.
+ * Returns the lease after an extension, which never shortens a lease within its epoch. The extension has no
+ * effect if it is of an older epoch, if its stamp is too old, or if its stamp lies in the future because it
+ * is of another boot.
  */
 export function extended(lease: Lease | null, extension: LeaseExtension, nowMs: number): Lease | null {
   const { epoch, stampMs, durationMs } = extension;

@@ -1,6 +1,11 @@
 /**
- * When a supervisor has seen a primary, or a standby that follows one, run on this volume. A volume from a snapshot was not there for a while, and the Raft log has a
- * note from that time (`cluster/failover/known-data.ts`). That shows it even if somebody has written as much WAL on it since.
+ * Records the *presence* of a volume: when a supervisor last saw a primary, or a standby that follows one,
+ * run on it, and the gaps in which none did.
+ *
+ * This exposes a volume that was restored from a snapshot. Such a volume has a gap from the snapshot until
+ * its restore, and the Raft log has a record of the member's data from within that gap
+ * (`cluster/failover/known-data.ts`). The test works even if somebody has since written enough WAL on the
+ * volume to reach the recorded position.
  */
 import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -9,27 +14,39 @@ import { syncPath } from "../../disk/durable-file.ts";
 import { readJson } from "../json-file.ts";
 import { FirstSector, SECTOR_BYTES } from "../status/sector.ts";
 
-/** Without the older ones a snapshot may pass, but nothing else fails. So many fit into a sector. */
+/**
+ * How many gaps are retained, which is as many as fit into one disk sector. Dropping older gaps may let a
+ * snapshot go unnoticed, but breaks nothing else.
+ */
 const GAPS_MAX = 8;
 
-/** After a start of the supervisor. Null: nothing is known. */
+/**
+ * Returns the presence after a start of the supervisor, with a gap since the server was last seen. Returns
+ * null if no presence is known.
+ */
 export function withGap(before: Presence | null, wallMs: number): Presence | null {
   if (before === null || wallMs <= before.seenAtMs) return before;
   const earlier = before.gaps.filter(([fromMs]) => fromMs < before.seenAtMs);
   return { ...before, gaps: [...earlier, [before.seenAtMs, wallMs] as const].slice(-GAPS_MAX) };
 }
 
-/** After a look at the running server. A clock that goes back must not lead into a gap. */
+/**
+ * Returns the presence after the running server was seen at `wallMs`. The time never goes back, so that a
+ * clock which is set back cannot put it inside a gap.
+ */
 export function withLook(before: Presence | null, wallMs: number): Presence {
   const { seenAtMs = 0, gaps = [] } = before ?? {};
   return { seenAtMs: Math.max(wallMs, seenAtMs, gaps.at(-1)?.[1] ?? 0), gaps };
 }
 
-/** The presence on disk and in memory. */
+/** Holds the presence in memory, and stores it on disk. */
 export class PresenceBook {
   readonly #file: string;
   #presence: Presence | null;
-  /** Null: this process has not made the file yet, so it may be missing, or shorter. */
+  /**
+   * The file's first sector, for overwriting it in place. Null until this process has created the file,
+   * because the file may be missing or shorter than a sector before then.
+   */
   #sector: FirstSector | null = null;
 
   constructor(file: string, wallMs: number) {
@@ -40,16 +57,22 @@ export class PresenceBook {
     this.#presence = withGap(isWhole ? (kept as Presence) : null, wallMs);
   }
 
-  /** Its time is on disk, so no power failure makes a gap of it. */
+  /**
+   * The latest presence. Its `seenAtMs` is already on disk, so no power failure can put that time inside a
+   * gap.
+   */
   get current(): Presence | null {
     return this.#presence;
   }
 
-  /** Not with `writeDurably`, which would hold up a pledge while the disk is slow. */
+  /**
+   * Records that the server was seen at `wallMs`. It does not use `writeDurably`, which would delay a pledge
+   * while the disk is slow.
+   */
   async see(wallMs: number): Promise<void> {
     const presence = withLook(this.#presence, wallMs);
     const [text, sector] = [JSON.stringify(presence), this.#sector];
-    // After a failure the file is made anew.
+    // If the write fails, the next call creates the file anew.
     this.#sector = null;
     await (sector === null ? this.#make(text) : sector.overwrite(text));
     this.#sector = sector ?? new FirstSector(this.#file);

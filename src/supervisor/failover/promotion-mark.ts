@@ -5,23 +5,28 @@ import { readJson } from "../json-file.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
 
 /**
- * The postmaster that was last told to promote. The next supervisor must know it: a server that is still in recovery then will leave it
- * soon, and has neither crashed nor follows a primary.
+ * Records which postmaster was last asked to promote. The next supervisor must know that: if this server is
+ * still in recovery, it will leave recovery soon, and it has neither crashed nor follows a primary.
  *
- * It is not synced, because the promotion would have to wait. After a crash of the host no postmaster runs, and the file does not
- * matter.
+ * The file is not synced, because the promotion would have to wait for the sync. After a crash of the host no
+ * postmaster runs, so the file does not matter then.
  */
 export class PromotionMark {
   readonly #file: string;
   #told: string | null;
 
-  /** @param found the running postmaster. If the file cannot be read, that one counts as told (F2). */
+  /**
+   * Reads the record.
+   * @param found the running postmaster, if any. If the file cannot be read, that postmaster counts as asked
+   * to promote (F2).
+   */
   constructor(file: string, found: RunningPostmaster | null, log: Log) {
     this.#file = file;
     const kept = readJson(file);
     this.#told = kept.ok && typeof kept.value === "string" ? kept.value : null;
     if (kept.ok) return;
-    // The next supervisor must get the same answer, whatever runs then.
+    // The damaged file is replaced or removed, so that the next supervisor reaches the same conclusion,
+    // whichever postmaster runs then.
     if (found === null) rmSync(file, { force: true });
     else this.#write(identityOf(found));
     const taken =
@@ -29,7 +34,7 @@ export class PromotionMark {
     log.warn("supervisor.file.damaged", { message: kept.error, taken });
   }
 
-  /** Call it before the server is told. */
+  /** Records the postmaster. It must be called before the server is asked to promote. */
   set(postmaster: RunningPostmaster): void {
     const told = identityOf(postmaster);
     if (told !== this.#told) this.#write(told);
@@ -45,7 +50,7 @@ export class PromotionMark {
   }
 }
 
-/** Process ids are reused. Together with the start time they are unique. */
+/** Identifies a postmaster by its process id and its start time, because process ids are reused. */
 function identityOf({ pid, startedAtMs, startTicks }: RunningPostmaster): string {
   return `${pid} ${startTicks ?? startedAtMs}`;
 }

@@ -1,4 +1,8 @@
-/** Moves spare WAL aside before a change of timeline, and deletes it after the pause (`postgres/wal/spare-segments.ts`). */
+/**
+ * Renames spare WAL segments (recycled files without WAL) before a change of timeline, so that PostgreSQL
+ * need not remove them during the downtime. They are deleted after the downtime
+ * (`postgres/wal/spare-segments.ts`).
+ */
 import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -11,20 +15,37 @@ import type { Parts } from "../parts.ts";
 
 export interface SpareWalOptions
   extends Pick<Parts, "paths" | "data" | "task" | "postmaster" | "clock" | "log"> {
-  /** A standby runs that has no source of WAL in its settings, and was not told to promote. */
+  /**
+   * Returns true if a standby runs that has no source of WAL in its settings, and was not asked to promote.
+   */
   readonly isCutOff: () => boolean;
 }
 
-/** How long a WAL receiver is given to end, between two tries. */
+/**
+ * The successive pauses between the checks of whether the WAL receiver has exited. If it still runs after the
+ * last pause, no file is moved.
+ */
 const TRIES_MS = [1, 2, 4, 8, 16, 32];
-/** Requests are answered in between, so the leader hears the pledge and appoints a primary meanwhile. */
+/**
+ * How many files are renamed in one batch. Requests are answered between batches, so that the leader receives
+ * the pledge and appoints a primary meanwhile.
+ */
 const FILES_AT_ONCE = 32;
-/** The first commits and the standbys' connections have the disk to themselves. */
+/**
+ * The wait before the first file is deleted, so that the first commits and the standbys' connections have the
+ * disk to themselves.
+ */
 const FIRST_PAUSE_MS = 2_000;
-/** Files go faster than PostgreSQL can fill new ones, and commits get their turn at the file system's journal. */
+/**
+ * The pause after each deletion, per megabyte. Files are still deleted faster than PostgreSQL can fill new
+ * ones, and commits get access to the file system's journal in between.
+ */
 const PAUSE_MS_PER_MB = 1;
 
-/** A failure costs time, never a promotion: PostgreSQL then removes the files itself. */
+/**
+ * Moves spare WAL aside and deletes it later. A failure only costs time, and never prevents a promotion,
+ * because PostgreSQL then removes the files itself.
+ */
 export class SpareWal {
   readonly #options: SpareWalOptions;
   readonly #walDirectory: string;
@@ -37,7 +58,10 @@ export class SpareWal {
     this.#walDirectory = join(options.paths.dataDirectory, "pg_wal");
   }
 
-  /** Does nothing while anybody may write WAL. It never rejects. */
+  /**
+   * Moves a running standby's spare WAL aside. It does nothing while any process may write WAL, and never
+   * rejects.
+   */
   putAside(): Promise<void> {
     this.#moving ??= this.#told(() => this.#move()).finally(() => {
       this.#moving = null;
@@ -46,12 +70,14 @@ export class SpareWal {
   }
 
   /**
-   * `pg_rewind` would delete the files one by one while the cluster waits for this member. Files that are aside outlast it
+   * Moves spare WAL aside before a rewind, because `pg_rewind` would delete the files one by one while the
+   * cluster waits for this member. Files that were moved aside survive the rewind
    * (`postgres/replication/common-wal.ts`). It never rejects.
    */
   putAsideForRewind(control: ControlData): Promise<void> {
     return this.#told(async () => {
-      // After a clean stop the control file says where the WAL ends, so `pg_rewind` would notice a missing file before it changes any.
+      // Files are moved only after a clean shutdown. The control file then shows where the WAL ends, so
+      // `pg_rewind` would notice a missing segment before it changes any file.
       if (!control.state.startsWith("shut down")) return;
       const { begun, spare } = sortWal(this.#walDirectory, formOf(control), control.checkpointLsn);
       if (spare.length === 0) return;
@@ -60,7 +86,10 @@ export class SpareWal {
     });
   }
 
-  /** Also the files that an earlier supervisor has left, or that came back with their data or their disk. */
+  /**
+   * Deletes, in the background, all files that were moved aside. That includes files that an earlier
+   * supervisor left behind, or that came back with their data directory or their disk.
+   */
   removeAside(): void {
     this.#removing = this.#removing.then(() => this.#told(() => this.#remove()));
   }
@@ -77,7 +106,7 @@ export class SpareWal {
     if (control === null) return;
     const sort = () => sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory));
     const { begun, spare: found } = sort();
-    // Most clusters have none, and need no look at their processes.
+    // Most clusters have no spare WAL, and then the process table need not be read.
     const [first] = found;
     if (first === undefined) return;
     for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
@@ -89,7 +118,8 @@ export class SpareWal {
       await clock.sleep(pauseMs, this.#closing.signal);
     }
     const startMs = clock.nowMs();
-    // The receiver may have gone on meanwhile, in the order of the files.
+    // The WAL receiver may have written more WAL meanwhile. It fills the files in order, so checking the
+    // first spare file is enough.
     const spare = isUnwritten(this.#walDirectory, first, formOf(control)) ? found : sort().spare;
     let files = 0;
     try {
@@ -112,13 +142,15 @@ export class SpareWal {
     if (control === null) return;
     const form = formOf(control);
     const { bavail, bsize } = await statfs(this.#walDirectory);
-    // PostgreSQL would have had this room at once.
+    // If free space is short, the files are deleted without pauses, because PostgreSQL would have freed this
+    // space at once.
     const isUrgent = bavail * bsize < names.length * form.segmentBytes;
     const pause = (ms: number) => clock.sleep(isUrgent ? 0 : ms, this.#closing.signal);
     await pause(FIRST_PAUSE_MS);
     const kept: string[] = [];
     for (const name of names) {
-      // `pg_rewind` removes these files, too, and fails at one that has gone.
+      // The deletion waits while the data is being replaced. `pg_rewind` removes these files too, and fails
+      // if one of them disappears meanwhile.
       while (task.isReplacingData) await clock.sleep(FIRST_PAUSE_MS, this.#closing.signal);
       if ((await removeAside(this.#walDirectory, name, form)) === "kept") kept.push(name);
       await pause((PAUSE_MS_PER_MB * form.segmentBytes) / 2 ** 20);

@@ -1,6 +1,7 @@
 /**
- * Notices files that have vanished from the `pg_wal` of a running primary, as when somebody deletes them to free the disk. PostgreSQL runs on
- * with all its rows, but could not recover from a crash, and silently makes a deleted segment anew, with zeros in place of its WAL.
+ * Notices files that have vanished from the `pg_wal` of a running primary, for example because somebody
+ * deleted them to free disk space. PostgreSQL keeps running with all its rows, but it could not recover from
+ * a crash. It also silently creates a deleted segment anew, with zeros instead of its WAL.
  */
 import { closeSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -17,22 +18,34 @@ import { hasPageAt, openIfThere, segmentName, type WalForm } from "../../postgre
 import type { Parts } from "../parts.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
-/** A busy primary changes the directory all the time. */
+/**
+ * The shortest interval between two listings while nothing has vanished. A busy primary changes the directory
+ * all the time.
+ */
 const LIST_EVERY_MS = 500;
 
-/** What the last listing has shown of one server. */
+/** The result of the last listing of `pg_wal`, for the postmaster with process id `pid`. */
 interface Listing {
   readonly pid: number;
   readonly atMs: number;
   readonly stamp: string;
-  /** The segments from that of the redo point on, which PostgreSQL neither removes nor renames. Each name has the identity of its file. */
+  /**
+   * The segments from the one with the redo point onwards, which PostgreSQL neither removes nor renames. The
+   * map leads from each name to the identity of its file.
+   */
   readonly segments: ReadonlyMap<string, string>;
-  /** The segment of the redo point at the time when one of them vanished. A checkpoint in a later segment needs none of them. */
+  /**
+   * The name of the segment that had the redo point when a segment was found to have vanished, or null. Once
+   * the redo point is in a later segment, the problem counts as repaired.
+   */
   readonly vanishedAt: string | null;
   readonly vanished: VanishedWal | null;
 }
 
-/** It lists the directory only after that or the control file has changed. */
+/**
+ * Watches `pg_wal` for vanished files. It lists the directory only after the directory or the control file
+ * has changed.
+ */
 export class VanishedWalWatch {
   readonly #parts: Parts;
   readonly #walDirectory: string;
@@ -43,7 +56,10 @@ export class VanishedWalWatch {
     this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
   }
 
-  /** What a look tells of a running primary. It never rejects: a directory that cannot be read is no evidence. */
+  /**
+   * Returns what has vanished from a running primary, as part of the supervisor's report. It never rejects,
+   * because a directory that cannot be read is no evidence.
+   */
   async look(): Promise<Pick<SupervisorReport, "vanishedWal">> {
     try {
       const vanishedWal = await this.#look();
@@ -74,7 +90,8 @@ export class VanishedWalWatch {
     const { paths, data } = this.#parts;
     const undecided = { segments: last?.segments ?? new Map(), vanishedAt: null, vanished: null };
     const redo = latestRedo(paths.dataDirectory);
-    // After a promotion PostgreSQL removes files of the old timeline, on which the redo point stays until the first checkpoint.
+    // After a promotion the redo point stays on the old timeline until the first checkpoint, while PostgreSQL
+    // removes files of that timeline. So nothing can be concluded until then.
     if ((data.history(redo.timeline).ancestorsOf ?? 0) > redo.timeline) return undecided;
     const redoName = segmentName(redo.timeline, redo.lsn, form.segmentBytes);
     const names = readdirSync(this.#walDirectory);
@@ -85,20 +102,27 @@ export class VanishedWalWatch {
       last?.vanishedAt === redoName ||
       !this.#hasWalAt(redo, form) ||
       [...(last?.segments ?? [])].some(([name, file]) => name >= redoName && segments.get(name) !== file);
-    // A checkpoint that has ended meanwhile removes the files before its own redo point.
+    // A checkpoint that finished during the listing removes the files before its own redo point, so this
+    // listing proves nothing.
     if (latestRedo(paths.dataDirectory).lsn !== redo.lsn) return undecided;
     if (isAnyGone) return { segments, vanishedAt: redoName, vanished: "segments" };
     const lacksHistory = this.#lacksHistory(redo.timeline, new Set(names));
     return { segments, vanishedAt: null, vanished: lacksHistory ? "history" : null };
   }
 
-  /** A file system may give a new file the inode of a deleted one. */
+  /**
+   * Identifies a file by its inode and its creation time, because a file system may give a new file the inode
+   * of a deleted one.
+   */
   #identityOf(name: string): string {
     const stat = statSync(join(this.#walDirectory, name), { throwIfNoEntry: false });
     return `${stat?.ino} ${stat?.birthtimeMs}`;
   }
 
-  /** This test needs no earlier listing, so it also finds what vanished while no supervisor ran. */
+  /**
+   * Checks whether the segment of this position exists and starts with its own WAL. The test needs no earlier
+   * listing, so it also finds a segment that vanished while no supervisor ran.
+   */
   #hasWalAt({ timeline, lsn }: Position, form: WalForm): boolean {
     const file = openIfThere(join(this.#walDirectory, segmentName(timeline, lsn, form.segmentBytes)));
     if (file === null) return false;
@@ -109,7 +133,10 @@ export class VanishedWalWatch {
     }
   }
 
-  /** A standby asks for the history of each timeline after its own. The oldest ancestor needs none. */
+  /**
+   * Checks whether the history file of `timeline` or of one of its ancestors is missing. A standby asks for
+   * the history file of each timeline after its own, so the oldest ancestor needs none.
+   */
   #lacksHistory(timeline: TimelineId, names: ReadonlySet<string>): boolean {
     if (timeline === FIRST_TIMELINE) return false;
     const ancestors = ancestorsIn(this.#walDirectory, timeline).slice(1);
@@ -117,7 +144,10 @@ export class VanishedWalWatch {
   }
 }
 
-/** The names of one timeline's segments sort as their positions do. */
+/**
+ * Checks whether `name` is the segment `firstName` or a later one of the same timeline. The names of one
+ * timeline's segments sort in the order of their positions.
+ */
 function isSegmentFrom(name: string, firstName: string): boolean {
   return name.length === firstName.length && name.startsWith(firstName.slice(0, 8)) && name >= firstName;
 }

@@ -2,35 +2,44 @@ import { renderDuration } from "../../base/duration.ts";
 import type { Log } from "../../base/log.ts";
 import type { WatchdogDevice } from "./watchdog-device.ts";
 
-/** `automatic`: used if it works. `required`: without it no server is promoted under a lease. */
+/**
+ * Whether a watchdog device is used. With `automatic` it is used if it works. With `required` no server is
+ * promoted under a lease unless the device works.
+ */
 export type WatchdogMode = "off" | "automatic" | "required";
 
 export const WATCHDOG_MODES: readonly WatchdogMode[] = ["off", "automatic", "required"];
 
-/** Null: there is no such mode. */
+/** Returns null if `text` is not a watchdog mode. */
 export function parseWatchdogMode(text: string): WatchdogMode | null {
   return WATCHDOG_MODES.find((mode) => mode === text) ?? null;
 }
 
 export interface WatchdogOptions {
   readonly mode: WatchdogMode;
-  /** Opens the device, which starts to count at once. @throws {Error} with the reason if it cannot be used. */
+  /**
+   * Opens the device, whose countdown starts at once.
+   * @throws {Error} with the reason if the device cannot be used.
+   */
   readonly open: () => WatchdogDevice;
   readonly nowMs: () => number;
   readonly log: Log;
 }
 
-/** How often to try a device that is in use (by the previous supervisor, which is about to end). */
+/**
+ * The interval between attempts to arm the device. It may still be in use by the previous supervisor, which
+ * is about to exit.
+ */
 const TRY_AGAIN_MS = 1_000;
-/** The part of a lease that may pass between two renewals, so that the device is fed in time. */
+/** The share of a lease that may pass between two renewals without the device missing a feeding. */
 const RENEWAL_SHARE = 1 / 4;
 
 /**
- * Resets the host if PostgreSQL cannot be stopped before its lease ends: because the whole host hangs, or because this process was
- * killed without a successor.
+ * Has the watchdog device reset the host if PostgreSQL cannot be stopped before its lease expires. That
+ * happens if the whole host hangs, or if this process was killed and no other supervisor follows it.
  *
- * The device resets the host `timeout` after the last feeding. So it is fed only while the lease lasts longer than that: then the reset
- * always comes before the end of the lease.
+ * The device resets the host one timeout after it was last fed. So it is fed only while more than one timeout
+ * of the lease remains. The reset then always comes before the lease expires.
  */
 export class Watchdog {
   readonly #options: WatchdogOptions;
@@ -46,7 +55,8 @@ export class Watchdog {
   }
 
   /**
-   * PostgreSQL is primary under a lease of this length, or will be in a moment.
+   * Arms the device for a lease of this length, because PostgreSQL is primary under such a lease or is about
+   * to be.
    *
    * @returns false if a watchdog device is required and does not work.
    */
@@ -79,26 +89,33 @@ export class Watchdog {
     }
   }
 
-  /** The remaining time of the lease. */
+  /** Feeds the device, but only if the remaining time of the lease is longer than the device's timeout. */
   keep(remainingMs: number): void {
     if (this.#device === null || remainingMs <= this.#timeoutMs) return;
     try {
       this.#device.feed();
     } catch (error) {
-      // The device still counts, and may reset the host. The next look opens it again, if that is possible.
+      // The device's countdown continues, and may reset the host. The next call of `arm` tries to open the
+      // device again.
       this.#options.log.error("supervisor.watchdog.not-fed", { error: String(error) });
       this.#device = null;
     }
   }
 
-  /** No PostgreSQL is primary under a lease here any more, so the host is not reset. */
+  /**
+   * Disarms the device, so that the host is not reset. Call it when no PostgreSQL on this host is primary
+   * under a lease any more.
+   */
   release(): void {
     if (this.#device === null) return;
     this.#disarm(this.#device);
     this.#device = null;
   }
 
-  /** For a wait in which this process may be killed, and nobody would feed the device afterwards. */
+  /**
+   * Keeps the device disarmed during `wait`. This process may be killed during that wait, and nobody would
+   * feed the device afterwards.
+   */
   async offDuring(wait: () => Promise<void>): Promise<void> {
     this.release();
     this.#isOff = true;
@@ -118,8 +135,9 @@ export class Watchdog {
 }
 
 /**
- * The timeout of the device, in whole seconds. It is as long as possible. But the remaining time of a lease varies between its full
- * length and what is left before the next renewal, so with a longer timeout the device would not be fed although everything works.
+ * Returns the device's timeout in whole seconds, which is as long as possible. The remaining time of a lease
+ * varies between its full length and what remains just before the next renewal. With a timeout above that
+ * minimum, the device would not be fed although everything works.
  */
 export function timeoutSeconds(leaseMs: number): number {
   return Math.max(1, Math.floor((leaseMs * (1 - RENEWAL_SHARE)) / 1_000));

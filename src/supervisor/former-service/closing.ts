@@ -1,8 +1,12 @@
 /**
- * Closes the former ways to start PostgreSQL on this host, before guacamole's server starts.
+ * Disables the former methods of starting PostgreSQL on an adopted host, before guacamole starts the server.
+ * Such a method is a configuration outside the data directory, Debian's `start.conf`, a systemd unit, or a
+ * manager such as Patroni. After a failover any of them could start a second primary. This code changes the
+ * files that it may write, and refuses to continue while another method remains enabled.
  *
- * What is to be closed is recorded before the data becomes the cluster's, and closed afterwards. So an interrupted takeover leaves either a
- * server that starts as before, or a record by which the next start completes it.
+ * The methods are recorded before the data becomes the cluster's, and disabled afterwards. So an interrupted
+ * adoption leaves either a server that starts as before, or a record from which the next start completes the
+ * work.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -35,18 +39,24 @@ export interface ClosingOptions {
   readonly log: Log;
 }
 
-/** What only the former server showed. */
+/**
+ * The contents of `former.json`: the configuration files and units that could only be discovered while the
+ * former server was running.
+ */
 interface FormerRecord {
   readonly configFiles: readonly string[];
   readonly units: readonly string[];
-  /** Nothing has to be done before a start. */
+  /** Whether the former start methods are disabled, so that nothing has to be done before a start. */
   readonly isClosed: boolean;
 }
 
 const UNIT_END_MS_MAX = 30_000;
 const POLL_MS = 50;
 
-/** Changes nothing. @param configFile that of the running server, if it is known. */
+/**
+ * Finds the former methods of starting PostgreSQL on this data directory, and changes nothing.
+ * @param configFile the running server's configuration file, if it is known.
+ */
 export async function findFormerWays(paths: StatePaths, configFile?: string): Promise<FormerWays> {
   const { dataDirectory } = paths;
   const record = readRecord(paths);
@@ -74,11 +84,15 @@ function formerServer(dataDirectory: string): UnitSigns["server"] {
   const pid = directory === null ? undefined : readPidFile(dataDirectory)?.pid;
   if (directory === null || pid === undefined || postgresIn(directory, pid) === null) return null;
   const unit = serviceOf(pid);
-  // A script may have started it without letting go of it.
+  // The unit's main process may be the postmaster's parent, such as a script that started the server and
+  // waits for it.
   return unit === null ? null : { unit, pids: [pid, parentOf(pid) ?? pid] };
 }
 
-/** Call it before the former server is stopped. @throws {RequestRefused} if a way would stay open; nothing was changed then. */
+/**
+ * Records the former start methods. Call this before the former server is stopped.
+ * @throws {RequestRefused} if guacamole could not disable one of the methods. Nothing was changed then.
+ */
 export async function prepareClosing(paths: StatePaths, configFile?: string): Promise<void> {
   const ways = await findFormerWays(paths, configFile);
   refuseOpen(leftToRoot(ways));
@@ -86,20 +100,24 @@ export async function prepareClosing(paths: StatePaths, configFile?: string): Pr
 }
 
 /**
- * On a host whose data is the cluster's. PostgreSQL may run, and is not touched. It can be repeated.
+ * Disables the former start methods on a host whose data is the cluster's. PostgreSQL may be running, and is
+ * not affected. The call is idempotent.
  *
- * @throws {RequestRefused} with what a second look finds open. All else is closed then.
+ * @throws {RequestRefused} with the methods that a second check still finds enabled. All others are disabled
+ * then.
  */
 export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<FormerWays> {
   if (ownDirectory(paths.dataDirectory) === null)
     throw unavailable(`${paths.dataDirectory} does not hold the cluster's data`);
   writeGuard(paths);
   const before = await findFormerWays(paths);
-  // A server that guacamole has run is not kept from starting by what is still open.
+  // If guacamole has already started this server, the record is written as closed, so that a method that is
+  // still enabled does not block later starts.
   writeRecord(paths, before, readRecord(paths)?.isClosed ?? existsSync(paths.startedFile));
   const changed = before.configurations.filter((configuration) => closeConfiguration(paths, configuration));
   keepFromDebian(paths);
-  // Before the first start, writes wait for this.
+  // The search is repeated only if a file was changed, because before the first start the clients' writes
+  // wait for it.
   const after = changed.length === 0 ? before : await findFormerWays(paths);
   refuseOpen(openWays(after, true));
   log.info("supervisor.former-ways.closed", {
@@ -109,16 +127,19 @@ export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<F
 }
 
 /**
- * Before each start. It does something only before the first one on a host of a cluster that took a server over.
+ * Disables the former start methods, and waits until their units are inactive. It is called before each start
+ * of PostgreSQL, but acts only before the first start on a host of an adopted cluster.
  *
- * @throws {RequestRefused} while a way is open.
+ * @throws {RequestRefused} while a former start method is enabled.
  */
 export async function completeClosing(options: ClosingOptions): Promise<void> {
   const { paths, clock } = options;
-  // A host without a record had no data, and its clone has brought the guard.
+  // A host without a record had no data at the adoption. It has work to do only if it has never started
+  // PostgreSQL, and its clone has brought the start guard of an adopted server.
   if (readRecord(paths)?.isClosed ?? (existsSync(paths.startedFile) || !isGuarded(paths))) return;
   let ways = await closeFormerWays(options);
-  // When its server has ended, a unit runs its ExecStop=, which would stop the next server in this directory.
+  // A unit runs its `ExecStop=` after its server has exited, which would stop the next server in this
+  // directory. So the start waits until every former unit is inactive.
   const untilMs = clock.nowMs() + UNIT_END_MS_MAX;
   for (;;) {
     const active = ways.units.find(({ isActive }) => isActive);
@@ -139,13 +160,19 @@ function recordFileOf({ stateDirectory }: StatePaths): string {
   return join(stateDirectory, "former.json");
 }
 
-/** Null: there is none. Without a damaged one, most of what it says is found again. */
+/**
+ * Returns null if the record is missing or damaged. A damaged record can be ignored, because most of its
+ * contents are discovered again.
+ */
 function readRecord(paths: StatePaths): FormerRecord | null {
   const read = readJson(recordFileOf(paths));
   return read.ok ? (read.value as FormerRecord | null) : null;
 }
 
-/** The configurations that this host had before, for `release`. */
+/**
+ * Returns the recorded configuration files that this host had before the adoption. `guacamole release` needs
+ * them.
+ */
 export function recordedConfigFiles(paths: StatePaths): readonly string[] {
   return readRecord(paths)?.configFiles ?? [];
 }

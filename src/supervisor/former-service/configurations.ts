@@ -1,4 +1,8 @@
-/** Configurations of a data directory that lie outside it, above all Debian's: found, closed, and opened again. */
+/**
+ * Finds, disables and re-enables the configurations of a data directory that lie outside it, above all
+ * Debian's in `/etc/postgresql`. A configuration is disabled by including the start guard, a file whose
+ * settings keep PostgreSQL from starting.
+ */
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/adopt/former-starts.ts";
@@ -9,7 +13,9 @@ import { directoryId, postgresIn, readProcess } from "../../system/own-processes
 import type { StatePaths } from "../state-directory.ts";
 import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";
 
-/** Has a directory for each version, and in it one for each cluster. */
+/**
+ * Debian's configuration root, which has a directory for each major version, and in it one for each cluster.
+ */
 export const DEBIAN_ROOT = "/etc/postgresql";
 
 const NOTE = [
@@ -19,9 +25,10 @@ const NOTE = [
 ].join("\n");
 
 /**
- * Those of Debian's clusters, and that with which the server was started last. No server has to run.
+ * Finds the external configurations of the data directory, among those of Debian's clusters and the one with
+ * which the server was last started. The server need not be running.
  *
- * @param known files that were this directory's configuration before.
+ * @param known files that are known to have been this directory's configuration.
  */
 export function findConfigurations(
   paths: StatePaths,
@@ -33,11 +40,13 @@ export function findConfigurations(
   const used = [...known, ...lastStartedWith(dataDirectory)];
   const inUse = filesInUse(dataDirectory);
   return [...new Set([...ofDebian, ...used])].flatMap((file) => {
-    // Without the guard, which names another data directory.
+    // The files in the state directory are not read, because the start guard there sets another
+    // `data_directory`.
     const read = isSamePlace(dirname(file), stateDirectory) ? null : readSettings(file, stateDirectory);
     if (read === null) return [];
     const directory = dirname(file);
-    // Debian knows a cluster's data also by a link, or by the directory itself.
+    // Without `data_directory`, Debian finds a cluster's data through the link `pgdata`, or in the
+    // configuration directory itself.
     const named = read.settings.get("data_directory");
     const places = named === undefined ? [join(directory, "pgdata"), directory] : [resolve(directory, named)];
     const isNamed = places.some((place) => isSamePlace(place, dataDirectory));
@@ -53,7 +62,7 @@ export function findConfigurations(
   });
 }
 
-/** The `postgresql.conf` of each of Debian's clusters. */
+/** Returns the path of the `postgresql.conf` of each of Debian's clusters. */
 export function debiansFiles(debianRoot: string): readonly string[] {
   const files = pathsIn(debianRoot)
     .flatMap(pathsIn)
@@ -61,19 +70,27 @@ export function debiansFiles(debianRoot: string): readonly string[] {
   return files.filter((file) => existsSync(file));
 }
 
-/** guacamole's server reads these, so a guard in one of them would stop it, too. A takeover replaces the directory's file by a plain one. */
+/**
+ * Returns the configuration files that guacamole's server reads. A start guard in one of them would keep that
+ * server from starting, too. Before an adoption, included files are not listed, because the adoption replaces
+ * the data directory's `postgresql.conf` by a plain file.
+ */
 function filesInUse(dataDirectory: string): readonly string[] {
   const baseFile = join(ifSeen(() => realpathSync(dataDirectory)) ?? dataDirectory, "postgresql.conf");
   return ownDirectory(dataDirectory) === null ? [baseFile] : (readSettings(baseFile)?.files ?? []);
 }
 
-/** By `postmaster.opts`, where each argument stands in double quotes, or by the `PGDATA` of a server that runs. */
+/**
+ * Returns the external configuration file with which the server was last started, if any. It is derived from
+ * `postmaster.opts`, where each argument is in double quotes, or from the `PGDATA` of a running server.
+ */
 function lastStartedWith(dataDirectory: string): readonly string[] {
   const options = textIn(join(dataDirectory, "postmaster.opts")) ?? "";
   const file = [...options.matchAll(/"(?:--|-c)?config[-_]file=(\/[^"]*)"/g)].at(-1)?.[1];
   const directory = /"-D(?:" ")?(\/[^"]*)"/.exec(options)?.[1] ?? runningPgData(dataDirectory);
   if (file !== undefined) return [resolve(file)];
-  // A copy's file names the directory that it was copied from.
+  // A directory with `PG_VERSION` is a data directory, and no external configuration. In a copy,
+  // `postmaster.opts` names the data directory of the original.
   if (directory === undefined || existsSync(join(directory, "PG_VERSION"))) return [];
   return [join(directory, "postgresql.conf")];
 }
@@ -85,7 +102,7 @@ function runningPgData(dataDirectory: string): string | undefined {
   return /(?:^|\0)PGDATA=(\/[^\0]*)/.exec(readProcess(pid, "environ") ?? "")?.[1];
 }
 
-/** False also for a file that cannot be read. */
+/** Checks whether the file contains this exact line. Returns false if the file cannot be read. */
 export function hasLine(file: string, line: string): boolean {
   return textIn(file)?.split("\n").includes(line) === true;
 }
@@ -100,7 +117,10 @@ function startConfIn(directory: string): StartConf {
   };
 }
 
-/** A file of root's is left alone, although the owner of its directory could replace it. */
+/**
+ * Checks whether this user may write both the file and its directory. So a file that only root may write is
+ * not changed, although the owner of its directory could replace it.
+ */
 export function mayReplace(file: string): boolean {
   const target = ifSeen(() => realpathSync(file));
   try {
@@ -108,12 +128,17 @@ export function mayReplace(file: string): boolean {
       accessSync(path, constants.W_OK);
     return true;
   } catch {
-    // By its mode, or by a mount that is read-only. The plan says that root has to do it.
+    // The mode or a read-only mount forbids the write. The plan of the adoption then says that root has to
+    // make the change.
     return false;
   }
 }
 
-/** Changes what is still open and may be written. `start.conf` comes first, because it counts at a boot. @returns whether there was any. */
+/**
+ * Disables a configuration as far as its files are writable: sets `start.conf` to `disabled`, and appends the
+ * start guard to `postgresql.conf`. `start.conf` comes first, because it decides what starts at boot.
+ * @returns whether a file was changed.
+ */
 export function closeConfiguration(paths: StatePaths, configuration: FormerConfiguration): boolean {
   const { file, isGuarded, isWritable, start } = configuration;
   const disables = start !== null && start.mode !== "disabled" && start.isWritable;
@@ -124,14 +149,21 @@ export function closeConfiguration(paths: StatePaths, configuration: FormerConfi
   return true;
 }
 
-/** As it was before it was closed. */
+/**
+ * Returns the text that the file had before `closeConfiguration` changed it, with one character for each
+ * byte.
+ */
 export function unguardedText(paths: StatePaths, file: string): string {
   return readFileSync(file, "latin1")
     .replace(NOTE, "")
     .replace(`${bytesOf(guardLineOf(paths))}\n`, "");
 }
 
-/** Lets `pg_ctlcluster` start the cluster, and Debian at boot if it did so before the takeover. @returns the mode. */
+/**
+ * Re-enables `start.conf`, so that `pg_ctlcluster` can start the cluster. Debian also starts the cluster at
+ * boot if it did so before the adoption.
+ * @returns the resulting mode.
+ */
 export function openStartConf({ file, mode }: StartConf): "auto" | "manual" {
   if (mode !== "disabled") return mode;
   const former = START_NOTE.exec(textIn(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
@@ -141,25 +173,34 @@ export function openStartConf({ file, mode }: StartConf): "auto" | "manual" {
 
 const START_NOTE = /^# guacamole starts this PostgreSQL\..*: (\w+)\n/m;
 
-/** Debian's generator takes the whole file without its comments for the mode. */
+/**
+ * Returns the text of `start.conf` with this mode. Only the comments of the old text stay, because Debian's
+ * systemd generator takes the whole file without its comments as the mode.
+ */
 function withMode(file: string, mode: StartConf["mode"]): string {
   const text = existsSync(file) ? readFileSync(file, "latin1").replace(START_NOTE, "") : "";
   return [...text.split("\n").filter((line) => /^\s*#/.test(line)), "", mode, ""].join("\n");
 }
 
-/** Others' files may have any encoding, so they are handled as text with one character for each byte. */
+/**
+ * Encodes a text as UTF-8, with one character for each byte. Other programs' files may have any encoding, so
+ * they are edited in that form.
+ */
 function bytesOf(text: string): string {
   return Buffer.from(text).toString("latin1");
 }
 
-/** Keeps its mode, and a link to it. @param bytes one character for each. */
+/**
+ * Replaces a file durably. The file keeps its mode, and a symbolic link to it stays a link.
+ * @param bytes the contents, with one character for each byte.
+ */
 export function replaceFile(file: string, bytes: string): void {
   const target = ifSeen(() => realpathSync(file)) ?? file;
   const mode = (statSync(target, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777;
   writeDurably(target, (write) => write(Buffer.from(bytes, "latin1")), mode);
 }
 
-/** As Debian's tools name the cluster of this file. */
+/** Returns the version and name by which Debian's tools know the cluster of this configuration file. */
 export function debianClusterOf(file: string): { readonly version: string; readonly name: string } {
   return { version: basename(dirname(dirname(file))), name: basename(dirname(file)) };
 }

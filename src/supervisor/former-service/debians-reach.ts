@@ -1,11 +1,15 @@
 /**
- * Keeps the cluster's data out of the reach of Debian's packaging, however it came into its directory.
+ * Keeps Debian's packaging from deleting or starting the cluster's data, no matter how the data came into its
+ * directory. There are two dangers:
+ * 1. `pg_dropcluster`, `pg_ctlcluster` and `pg_upgradecluster` act on the `data_directory` of a Debian
+ *    cluster, and a purge of the package calls `pg_dropcluster`. So that cluster's `postgresql.conf` includes
+ *    the start guard, which sets `data_directory` to an empty directory.
+ * 2. If `postgresql-common` was removed first, a purge reads no configuration. It removes `pgdata` beside
+ *    `postgresql.conf`, or else /var/lib/postgresql/VERSION/NAME. So `pgdata` is replaced by a small decoy
+ *    file, which the purge removes instead of the data.
  *
- * `pg_dropcluster`, `pg_ctlcluster` and `pg_upgradecluster` act on the `data_directory` of a Debian cluster, and the guard that its
- * `postgresql.conf` includes names an empty one. A purge calls the first. If `postgresql-common` has gone before, it reads no configuration:
- * it removes `pgdata` beside that file, or else /var/lib/postgresql/VERSION/NAME. So `pgdata` becomes a note.
- *
- * The cluster itself stays. By it `psql` finds the port, and `apt autoremove` keeps the server's programs.
+ * The Debian cluster itself is not removed: `psql` finds the port through it, and it keeps `apt autoremove`
+ * from removing the server's programs.
  */
 import { existsSync, lstatSync, realpathSync, rmSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
@@ -37,7 +41,10 @@ const NOTE = "A purge removes this file instead of the data of guacamole.";
 const SHARES =
   "That Debian cluster's directories contain this cluster's data, WAL or a tablespace. Separate them, or hide the Debian cluster if it is only a former copy.";
 
-/** Changes what may be written. PostgreSQL may run, and is not touched. */
+/**
+ * Adds the start guard and the decoy file to each Debian cluster that needs them, as far as its files are
+ * writable. PostgreSQL may be running, and is not affected.
+ */
 export function keepFromDebian(paths: StatePaths, debian = DEBIAN): void {
   const ofData = findConfigurations(paths, [], debian.configurations);
   for (const file of debiansFiles(debian.configurations)) {
@@ -47,7 +54,8 @@ export function keepFromDebian(paths: StatePaths, debian = DEBIAN): void {
       writeFormerGuard(paths, isGuarded(paths));
       const hasGuard = hasLine(file, guardLineOf(paths));
       const known = found ?? { file, isGuarded: hasGuard, isWritable: mayReplace(file), start: null };
-      // The guard counts only behind the last `data_directory`.
+      // The start guard has an effect only after the last `data_directory`. If a later line overrides the
+      // guard, the guard is moved to the end of the file.
       const isOverruled = !isOdd(paths) && hasGuard && isDroppedWith(paths, file);
       closeConfiguration(paths, isOverruled ? { ...known, isGuarded: false } : known);
     }
@@ -56,7 +64,10 @@ export function keepFromDebian(paths: StatePaths, debian = DEBIAN): void {
   }
 }
 
-/** By the files as they are. Empty: no tool of Debian's would delete the data. */
+/**
+ * Returns each Debian cluster whose purge would delete files of this data directory, with a remedy, based on
+ * the files as they are now. Empty if no Debian tool would delete the data.
+ */
 export function debiansReach(paths: StatePaths, debian = DEBIAN): readonly OpenWay[] {
   return debiansFiles(debian.configurations).flatMap((file) => {
     const [isNamed, isPurged] = [isDroppedWith(paths, file), isPurgedUnread(paths, file, debian)];
@@ -79,16 +90,19 @@ export function debiansReach(paths: StatePaths, debian = DEBIAN): readonly OpenW
   });
 }
 
-/** Changes when a Debian cluster comes or goes, a file of one is written, or the data gets other links. It reads none. */
+/**
+ * Returns a fingerprint that changes when a Debian cluster is created or removed, when one of its files is
+ * written, or when the links in the data directory change. No file's contents are read.
+ */
 export async function debiansStamp(
   { dataDirectory }: StatePaths,
   { configurations } = DEBIAN,
 ): Promise<string> {
-  // What this user cannot see is part of the stamp as its error.
+  // If this user cannot access a path, the error becomes part of the fingerprint.
   const listed = await readdir(configurations, { recursive: true }).catch((error: unknown) => [
     String(error),
   ]);
-  // Folders are read side by side, so the order differs from one call to the next.
+  // Subdirectories are read concurrently, so the order differs from one call to the next.
   const names = listed.toSorted();
   const changed = (name: string) =>
     stat(resolve(configurations, name)).then(({ ctimeMs }) => ctimeMs, String);
@@ -96,12 +110,12 @@ export async function debiansStamp(
   return [...names, ...(await Promise.all(watched.map(changed)))].join();
 }
 
-/** For data that is Debian's again. */
+/** Removes the decoy file, when the data is handed back to Debian. */
 export function removePurgeNote(file: string): void {
   if (textIn(pgdataOf(file)) === `${NOTE}\n`) rmSync(pgdataOf(file));
 }
 
-/** As Debian's tools find a cluster's data. */
+/** Returns the data directory of a Debian cluster, as Debian's tools determine it. */
 function directoryOf(paths: StatePaths, file: string): string {
   const unread = isOdd(paths) ? paths.stateDirectory : undefined;
   const named = readSettings(file, unread)?.settings.get("data_directory");
@@ -111,22 +125,32 @@ function directoryOf(paths: StatePaths, file: string): string {
     : dirname(file);
 }
 
-/** `pg_dropcluster` also deletes the WAL and the tablespaces to which that directory links. */
+/**
+ * Checks whether `pg_dropcluster` of this Debian cluster would delete any of guacamole's data. It also
+ * deletes the WAL and the tablespaces to which the Debian cluster's data directory links.
+ */
 function isDroppedWith(paths: StatePaths, file: string): boolean {
   return placesOf(directoryOf(paths, file)).some((place) => holdsData(paths, place));
 }
 
-/** Such a cluster may be in use, so none of its files is changed. */
+/**
+ * Checks whether the Debian cluster has a data directory of its own. Such a cluster may be in use, so none of
+ * its files is changed.
+ */
 function hasOtherData(paths: StatePaths, file: string): boolean {
   const directory = directoryOf(paths, file);
   return !isSamePlace(directory, paths.dataDirectory) && existsSync(join(directory, "PG_VERSION"));
 }
 
+/**
+ * Checks whether the directory is or contains the data directory, the WAL or a tablespace of guacamole's
+ * server.
+ */
 function holdsData({ dataDirectory }: StatePaths, directory: string): boolean {
   return placesOf(dataDirectory).some((place) => isSamePlace(place, directory) || isWithin(place, directory));
 }
 
-/** The directories of a server's data, WAL and tablespaces, without links. */
+/** Returns the directories of a server's data, WAL and tablespaces, with symbolic links resolved. */
 function placesOf(directory: string): readonly string[] {
   const ofMajor = (place: string) => versionDirectoriesOf(place, majorOfData(directory));
   return [
@@ -136,17 +160,27 @@ function placesOf(directory: string): readonly string[] {
   ].flatMap((place) => ifSeen(() => realpathSync(place)) ?? []);
 }
 
-/** Debian's tools follow no include whose path has these characters, so they miss the guard. */
+/**
+ * Checks whether the path of the start guard contains a quote or a backslash. Debian's tools do not follow
+ * such an include, so they miss the guard.
+ */
 function isOdd({ stateDirectory }: StatePaths): boolean {
   return /['\\]/.test(stateDirectory);
 }
 
+/**
+ * Checks whether a purge that reads no configuration, because `postgresql-common` is gone, would delete any
+ * of guacamole's data.
+ */
 function isPurgedUnread(paths: StatePaths, file: string, { data }: DebiansPlaces): boolean {
   const { version, name } = debianClusterOf(file);
   return holdsData(paths, existsSync(pgdataOf(file)) ? pgdataOf(file) : join(data, version, name));
 }
 
-/** guacamole's server reads the file, or has its data at `pgdata`. */
+/**
+ * Checks whether guacamole's server depends on the Debian cluster's files: it reads the configuration file,
+ * or may have its data at `pgdata`.
+ */
 function isNeeded({ dataDirectory, stateDirectory }: StatePaths, file: string): boolean {
   const pgdata = pgdataOf(file);
   if (stateDirectory.startsWith(pgdata) || lstatSync(pgdata, { throwIfNoEntry: false })?.isDirectory())

@@ -11,15 +11,22 @@ import { isToRecover, ownDirectory } from "../../postgres/data-directory.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { debiansReach, debiansStamp, keepFromDebian } from "./debians-reach.ts";
 
-/** Debian's files are looked at in one of so many looks, and in each at rest, where looks are rare. */
+/**
+ * Debian's files are checked once in this many checks of the guard. While the host is idle, checks are rare,
+ * so each one includes Debian's files.
+ */
 const LOOKS_PER_DEBIAN = 20;
 
-/** Keeps the guard in the data directory. A clone, a rewind and a restore replace its files, and so does a tool such as Ansible. */
+/**
+ * Maintains the start guard in the data directory, which keeps PostgreSQL from being started without
+ * guacamole. A clone, a rewind and a restore replace the guard's files, and a tool such as Ansible may do so,
+ * too.
+ */
 export class GuardKeeper {
   readonly #places: StatePaths;
   readonly #log: Log;
   readonly #onEdit: () => void;
-  /** False until this host has had the cluster's data. */
+  /** False until this host has had the cluster's data. No checks run before that. */
   #isWatched = false;
   #isTakenOver = false;
   #isLooking = false;
@@ -31,19 +38,25 @@ export class GuardKeeper {
   #debiansStamp = "";
   #debiansReach: OpenWay | undefined;
 
-  /** @param onEdit `postgresql.conf` is seen for the first time, or has been written. */
+  /**
+   * @param onEdit is called when `postgresql.conf` is seen for the first time, and whenever it has been
+   * written.
+   */
   constructor(places: StatePaths, log: Log, onEdit: () => void = () => undefined) {
     this.#onEdit = onEdit;
     this.#places = places;
     this.#log = log;
   }
 
-  /** As in `MemberStatus`. */
+  /**
+   * The first risk that a purge of Debian's package deletes the data, with its remedy. It is published in
+   * `MemberStatus`. Undefined if no risk is known.
+   */
   get debiansReach(): OpenWay | undefined {
     return this.#debiansReach;
   }
 
-  /** Writes what is missing. */
+  /** Writes the missing parts of the guard, if the data is the cluster's. An error is only logged. */
   keep(): void {
     try {
       if (ownDirectory(this.#places.dataDirectory) === null) return;
@@ -55,27 +68,30 @@ export class GuardKeeper {
   }
 
   /**
-   * Writes it again if somebody has taken it away. PostgreSQL is not reloaded: that would put the rest of their file in force. It never
-   * rejects, and a disk that hangs holds up only this look.
+   * Rewrites the guard if somebody has removed it. PostgreSQL is not reloaded, because that would apply the
+   * rest of the edited `postgresql.conf`. The promise never rejects, and a hanging disk blocks only this
+   * check.
    *
-   * @param isIdle false while the supervisor replaces the data.
+   * @param isIdle returns false while the supervisor works on the data, and may be replacing it.
    */
   async look(isIdle: () => boolean, isAtRest = false): Promise<void> {
     if (!this.#isWatched || this.#isLooking || !isIdle()) return;
     this.#isLooking = true;
     try {
-      // For a server that an earlier supervisor has started, or that was slow to listen.
+      // This covers a server that an earlier supervisor has started, or that was slow to listen.
       await this.dropOptions();
       if (this.#looks++ % LOOKS_PER_DEBIAN === 0 || isAtRest) await this.#lookAtDebian();
       const { dataDirectory } = this.#places;
       const stamp = await guardStampOf(this.#places);
-      // Whoever still writes the file would lose the rest if it were replaced now.
+      // The files must be unchanged since the previous check. A program that is still writing
+      // `postgresql.conf` would lose the rest of its output if the file were replaced now.
       const isWritten = stamp === this.#seen;
       this.#seen = stamp;
       if (!isWritten || stamp === this.#checked) return;
       if (!(await isDataGuarded(this.#places))) {
         if (!isIdle()) return;
-        // Other data gets the guard when it is configured as the cluster's.
+        // Data that is not the cluster's, or that awaits recovery from an archive, gets the guard only when
+        // it is configured as the cluster's.
         if (ownDirectory(dataDirectory) !== null && !isToRecover(dataDirectory)) {
           this.#write();
           const why = "somebody has replaced postgresql.conf, or removed the file that it includes";
@@ -92,7 +108,10 @@ export class GuardKeeper {
     }
   }
 
-  /** Keeps `pg_ctl restart` from repeating guacamole's start. Nothing waits for it, and it never rejects. */
+  /**
+   * Removes guacamole's options from `postmaster.opts`, so that `pg_ctl restart` cannot use them to override
+   * the guard. The promise never rejects, so callers need not await it.
+   */
   async dropOptions(): Promise<void> {
     if (this.#isDropping) return;
     this.#isDropping = true;
@@ -108,7 +127,8 @@ export class GuardKeeper {
   async #lookAtDebian(): Promise<void> {
     const stamp = await debiansStamp(this.#places);
     const isNew = stamp !== this.#debiansStamp;
-    // A warning may also be mended in the other cluster's data.
+    // A known risk is checked again even if Debian's files are unchanged, because it may have been fixed in
+    // the other cluster's data directory.
     if ((!isNew && this.#debiansReach === undefined) || ownDirectory(this.#places.dataDirectory) === null)
       return;
     try {
@@ -124,7 +144,10 @@ export class GuardKeeper {
     writeGuard(this.#places, this.#isTakenOver);
   }
 
-  /** A full disk holds up no promotion for the guard. The next look tries again. */
+  /**
+   * Logs an error, unless it repeats the last one. The error is not thrown, so that a full disk does not hold
+   * up a promotion because of the guard. The next check tries again.
+   */
   #complain(error: unknown): void {
     if (String(error) === this.#told) return;
     this.#told = String(error);

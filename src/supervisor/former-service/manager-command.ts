@@ -1,17 +1,23 @@
-/** Whether a command line is that of Patroni, pg_auto_failover or repmgrd, and for which data directory. */
+/**
+ * Recognises the command lines of the HA managers Patroni, pg_auto_failover and repmgrd, and finds the data
+ * directory that each one manages.
+ */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { MANAGERS, type Manager } from "../../cluster/adopt/former-starts.ts";
 import { patronisDataDir } from "../adopt/patroni-files.ts";
 import { isSamePlace, readSettings } from "./others-files.ts";
 
-/** What a process has, or a service would give it. */
+/** The environment and directories of a running process, or those that a service would give its process. */
 export interface ProcessContext {
-  /** Null: it is not known. */
+  /** Null if the environment is not known. */
   readonly environment: ReadonlyMap<string, string> | null;
-  /** The working directory. Null: it is not known. */
+  /** The working directory. Null if it is not known. */
   readonly directory: string | null;
-  /** Where its `/` is. In a container the same path is another directory. */
+  /**
+   * The path at which this process reaches the other process's `/`. In a container the same path denotes
+   * another directory.
+   */
   readonly root: string;
   readonly isRunning: boolean;
 }
@@ -21,7 +27,7 @@ export interface ManagerCommand {
   readonly args: readonly string[];
 }
 
-/** Null: it is another program's. */
+/** Parses a command line as that of a manager. Returns null if it belongs to another program. */
 export function managerCommandOf([program = "", ...rest]: readonly string[]): ManagerCommand | null {
   const [script = "", ...args] = /^(python|pypy|platform-python)[\d.]*$/.test(basename(program))
     ? afterPythonOptions(rest)
@@ -31,7 +37,10 @@ export function managerCommandOf([program = "", ...rest]: readonly string[]): Ma
   return manager === undefined ? null : { manager, args };
 }
 
-/** The script or the module, and its arguments. @see https://docs.python.org/3/using/cmdline.html */
+/**
+ * Skips Python's options, and returns the script or module with its arguments. @see
+ * https://docs.python.org/3/using/cmdline.html
+ */
 function afterPythonOptions([first, ...rest]: readonly string[]): readonly string[] {
   if (first === undefined || !first.startsWith("-")) return first === undefined ? [] : [first, ...rest];
   if (first === "--check-hash-based-pycs") return afterPythonOptions(rest.slice(1));
@@ -43,7 +52,10 @@ function afterPythonOptions([first, ...rest]: readonly string[]): readonly strin
   return afterPythonOptions(after);
 }
 
-/** Several may run on a host. One whose data directory cannot be found out counts. */
+/**
+ * Checks whether the manager may be managing this data directory, since several managers may run on one host.
+ * Returns true if the manager's data directory cannot be determined.
+ */
 export function mayManage(command: ManagerCommand, context: ProcessContext, dataDirectory: string): boolean {
   const named = DATA_DIRECTORY[command.manager](command.args, context);
   if (named === false) return false;
@@ -51,7 +63,10 @@ export function mayManage(command: ManagerCommand, context: ProcessContext, data
   return place === null || isSamePlace(place, dataDirectory);
 }
 
-/** Null: it is not known. False: it has no configuration, and does not start. */
+/**
+ * The data directory that a manager is configured with. Null if it is not known. False if the manager has no
+ * configuration, and so would not start.
+ */
 type Named = string | null | false;
 
 const DATA_DIRECTORY: Readonly<Record<Manager, (args: readonly string[], context: ProcessContext) => Named>> =
@@ -66,7 +81,10 @@ const DATA_DIRECTORY: Readonly<Record<Manager, (args: readonly string[], context
     },
   };
 
-/** As Patroni's `config.py` has it: a file or a directory of files, else the YAML in a variable, and one variable over both. */
+/**
+ * Finds Patroni's data directory by the rules of its `config.py`. The configuration is a file or a directory
+ * of files, or else the YAML in `PATRONI_CONFIGURATION`. `PATRONI_POSTGRESQL_DATA_DIR` overrides both.
+ */
 function patronisDirectory(args: readonly string[], context: ProcessContext): Named {
   const { environment, isRunning } = context;
   const overriding = environment?.get("PATRONI_POSTGRESQL_DATA_DIR");
@@ -77,12 +95,13 @@ function patronisDirectory(args: readonly string[], context: ProcessContext): Na
   if (place !== undefined && existsSync(place)) return patronisDataDir({ path: place });
   const inline = environment?.get("PATRONI_CONFIGURATION");
   if (inline !== undefined) return patronisDataDir({ text: inline });
-  // Debian enables patroni.service also where only patroni@.service has a file.
+  // Debian enables `patroni.service` even if only `patroni@.service` has a configuration file. A service
+  // whose file is missing does not start.
   const isMissing = place !== undefined && existsSync(`${dirname(place)}/.`);
   return isMissing && !isRunning && environment !== null ? false : null;
 }
 
-/** The value of an option, in any of the forms of `getopt_long`. */
+/** Returns the value of an option in any of the forms of `getopt_long`, or null if the option is absent. */
 export function optionIn(args: readonly string[], short: string, long: string): string | null {
   for (const [at, arg] of args.entries()) {
     if (arg === short || arg === long) return args[at + 1] ?? null;
@@ -92,7 +111,10 @@ export function optionIn(args: readonly string[], short: string, long: string): 
   return null;
 }
 
-/** A path of that program's, as this process reaches it. Null: it is relative to a directory that is not known. */
+/**
+ * Translates a path of another process into the path at which this process reaches it. Returns null if the
+ * path is relative and the working directory is not known.
+ */
 export function placeOf(path: string, { directory, root }: ProcessContext): string | null {
   if (directory === null && !path.startsWith("/")) return null;
   return join(root, resolve(directory ?? "/", path));

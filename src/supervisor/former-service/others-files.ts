@@ -1,16 +1,16 @@
-/** Reads files of other programs, which may be missing or another user's. */
+/** Reads the files of other programs, which may be missing or belong to another user. */
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { directoryId } from "../../system/own-processes.ts";
 
 const FILE_BYTES_MAX = 1024 * 1024;
-/** As in PostgreSQL. */
+/** The limit on nested includes, which is the same as PostgreSQL's. */
 const INCLUDE_DEPTH_MAX = 10;
 const NOT_TO_BE_SEEN: ReadonlySet<unknown> = new Set([
   ...["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM", "ELOOP", "ENAMETOOLONG"],
 ]);
 
-/** Null: what it looks at is not there, or is closed to this user. */
+/** Returns the result of `look`, or null if the file is missing or this user cannot access it. */
 export function ifSeen<T>(look: () => T): T | null {
   try {
     return look();
@@ -20,7 +20,10 @@ export function ifSeen<T>(look: () => T): T | null {
   }
 }
 
-/** Null: it cannot be read, or is no file of a configuration's size. */
+/**
+ * Returns the text of a file. Returns null if the file cannot be read, is no regular file, or is too large
+ * for a configuration.
+ */
 export function textIn(file: string): string | null {
   return ifSeen(() => {
     const stat = statSync(file);
@@ -28,12 +31,12 @@ export function textIn(file: string): string | null {
   });
 }
 
-/** The paths of what is in a directory, sorted. */
+/** Returns the sorted paths of a directory's entries. Empty if the directory cannot be read. */
 export function pathsIn(directory: string): readonly string[] {
   return (ifSeen(() => readdirSync(directory)) ?? []).sort().map((name) => join(directory, name));
 }
 
-/** Whether two paths lead to the same file or directory, or would if it existed. */
+/** Checks whether two paths lead to the same file or directory, or would do so if it existed. */
 export function isSamePlace(one: string, other: string): boolean {
   const id = directoryId(one);
   if (id !== null) return id === directoryId(other);
@@ -42,13 +45,17 @@ export function isSamePlace(one: string, other: string): boolean {
 }
 
 export interface ReadSettings {
-  /** By their names in lower case. */
+  /** The values of the settings, by their names in lower case. */
   readonly settings: ReadonlyMap<string, string>;
-  /** The file and all that it includes, without links. */
+  /** The paths of the file and of all files that it includes, with symbolic links resolved. */
   readonly files: readonly string[];
 }
 
-/** A file in the form of `postgresql.conf`, with what it includes. Null: it cannot be read. @param unread a directory whose files are left out. */
+/**
+ * Parses a file in the format of `postgresql.conf`, with the files that it includes. Returns null if the file
+ * cannot be read.
+ * @param unread a directory whose files are skipped.
+ */
 export function readSettings(file: string, unread?: string, depth = 0): ReadSettings | null {
   const text = depth > INCLUDE_DEPTH_MAX || dirname(file) === unread ? null : textIn(file);
   if (text === null) return null;

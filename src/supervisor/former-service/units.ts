@@ -1,4 +1,7 @@
-/** Finds the services of systemd that start PostgreSQL on a data directory, or a manager for it. Any user may ask systemd. */
+/**
+ * Finds the systemd services that start PostgreSQL on a data directory, or that start a manager such as
+ * Patroni for it. Querying systemd needs no privileges.
+ */
 
 import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -25,18 +28,24 @@ const PROPERTIES = [
   ...["ExecStart", "ExecStop", "Environment", "EnvironmentFiles", "WorkingDirectory", ...STARTERS],
 ];
 
-/** What a unit is recognised by. */
+/** The facts by which a unit is recognised as belonging to a data directory. */
 export interface UnitSigns {
   readonly dataDirectory: string;
-  /** Its configuration files elsewhere. */
+  /** The data directory's configuration files that lie outside it. */
   readonly configFiles: readonly string[];
-  /** Units that were seen to run its server. */
+  /** The units that were recorded earlier as running the data directory's server. */
   readonly known: readonly string[];
-  /** The server that runs there, if guacamole did not start it. */
+  /**
+   * The unit of the server that runs in the data directory, with the PIDs of the postmaster and its parent.
+   * Null if no server runs in a unit, or if the data is already the cluster's.
+   */
   readonly server: { readonly unit: string; readonly pids: readonly number[] } | null;
 }
 
-/** The properties of all loaded services: systemd loads each one that runs, or that anything would start. */
+/**
+ * Returns the output of `systemctl show` for all loaded services, which is empty without systemd. systemd
+ * loads every service that runs, or that anything would start.
+ */
 export async function showServices(): Promise<Result<string, string>> {
   if (!existsSync("/run/systemd/system")) return ok("");
   const asked = await runProgram({
@@ -48,7 +57,10 @@ export async function showServices(): Promise<Result<string, string>> {
   return asked.ok ? ok(asked.value.stdout) : err(asked.error.message);
 }
 
-/** @param shown as from `showServices`. */
+/**
+ * Finds the units that start PostgreSQL or a manager for the data directory.
+ * @param shown the output of `showServices`.
+ */
 export function formerUnitsIn(shown: string, signs: UnitSigns): readonly FormerUnit[] {
   return shown.split("\n\n").flatMap((block) => {
     const all = (name: string) =>
@@ -60,14 +72,16 @@ export function formerUnitsIn(shown: string, signs: UnitSigns): readonly FormerU
     if (name === "" || ["masked", "not-found"].includes(one("LoadState"))) return [];
     const isActive = !["inactive", "failed"].includes(one("ActiveState"));
     const mainPid = Number(one("MainPID"));
-    // A server that somebody started by hand is in the control group of sshd or cron, whose main process is another.
+    // The main PID is compared because a server that was started by hand is in the control group of sshd or
+    // cron, which is not the server's unit.
     const runsServer =
       isActive && signs.server?.unit === name && (mainPid === 0 || signs.server.pids.includes(mainPid));
     const runs =
       whatItRuns(name, all, signs) ?? (runsServer || signs.known.includes(name) ? "postgres" : null);
     if (runs === null) return [];
     const starters = STARTERS.flatMap((property) => one(property).split(" ")).filter((each) => each !== "");
-    // systemd makes a unit of each script in /etc/init.d, and `disable` works for these, too.
+    // systemd generates a unit for each script in /etc/init.d, and `systemctl disable` works for such units,
+    // too.
     const isEnabled =
       /^enabled/.test(one("UnitFileState")) || (one("UnitFileState") === "generated" && starters.length > 0);
     return [
@@ -111,7 +125,10 @@ function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["
   return null;
 }
 
-/** What a unit may run, also from a shell script. Variables that a script sets are in `environment` by then. */
+/**
+ * Yields the commands that a unit may run, including those in a shell script that it starts. Variables that a
+ * script sets are added to `environment` before the commands that follow them are yielded.
+ */
 function* commandsOf(
   starts: readonly string[],
   environment: Map<string, string>,
@@ -136,7 +153,10 @@ function* commandsOf(
   }
 }
 
-/** Its script is enabled with the package, and does nothing until this file says so. */
+/**
+ * Returns the command that Debian's init script for repmgrd runs. The script is enabled with the package, but
+ * runs nothing unless `/etc/default/repmgrd` sets `REPMGRD_ENABLED`.
+ */
 function debiansRepmgrd(): readonly string[] {
   const said = new Map<string, string>();
   for (const line of textIn("/etc/default/repmgrd")?.split("\n") ?? []) assign(said, wordsOf(line));
@@ -148,7 +168,10 @@ function debiansRepmgrd(): readonly string[] {
 const WRAPPER =
   /^(env|exec|(ba|da)?sh|su|sudo|runuser|setpriv|nice|ionice|nohup|numactl|taskset|source|cd|\.)$/;
 
-/** Where a program runs another one, that may begin at any later word, or inside one. */
+/**
+ * Returns the commands that a command line may stand for. If its program is a wrapper such as `su` or `env`,
+ * the wrapped command may start at any later word, or inside a quoted word.
+ */
 function unwrapped(
   words: readonly string[],
   environment: Map<string, string>,
@@ -174,12 +197,14 @@ function startsServer(command: readonly string[], context: ProcessContext, signs
       isStart && clusters.some(({ version, name }) => [..." -/"].some((by) => says(version + by + name)))
     );
   }
-  // A user and a database may have that name, too.
+  // A user or a database may be named `postgres`, too, so that word is the server only with a `bin/` path or
+  // before `-D`.
   const isServer =
     /bin\/(postgres|postmaster)$/.test(program) ||
     (/^(postgres|postmaster)$/.test(program) && /^-D/.test(args[0] ?? ""));
   if (!(isServer || (basename(program) === "pg_ctl" && isStart))) return false;
-  // systemd shows arguments without their quotes.
+  // systemd shows arguments without their quotes, so a path with spaces is only found in the joined
+  // arguments.
   if (says(dataDirectory)) return true;
   const file = /config[-_]file=(\S+)/.exec(args.join(" "))?.[1];
   const named = optionIn(args, "-D", "--pgdata") ?? context.environment?.get("PGDATA");
@@ -194,7 +219,7 @@ function startsServer(command: readonly string[], context: ProcessContext, signs
   );
 }
 
-/** Splits as a shell does, as far as paths and assignments need it. */
+/** Splits a line into words as a shell does, as far as paths and assignments require. */
 function wordsOf(line: string): readonly string[] {
   const words = line.match(/(?:"[^"]*"|'[^']*'|[^\s"';])+/g) ?? [];
   const comment = words.findIndex((each) => each.startsWith("#"));
@@ -203,7 +228,7 @@ function wordsOf(line: string): readonly string[] {
     .map((each) => each.replace(/"([^"]*)"|'([^']*)'/g, "$1$2"));
 }
 
-/** A bare `$NAME` may stand for several words. */
+/** Expands the variables in a word. A word that is only `$NAME` may expand to several words. */
 function expand(text: string, environment: ReadonlyMap<string, string>): readonly string[] {
   const expanded = text.replace(
     /\$\{(\w+)\}|\$(\w+)/g,
@@ -217,7 +242,10 @@ function assignmentIn(text: string): readonly (readonly [string, string])[] {
   return name === undefined ? [] : [[name, value]];
 }
 
-/** Takes the assignments that a line begins with. @returns the command after them. */
+/**
+ * Stores the variable assignments at the start of a command line in `environment`.
+ * @returns the command that follows them.
+ */
 function assign(environment: Map<string, string>, words: readonly string[]): readonly string[] {
   const [first = "", ...rest] = words;
   const [assignment] = assignmentIn(first);

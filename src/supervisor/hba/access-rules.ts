@@ -18,26 +18,29 @@ export interface AccessRulesOptions {
   readonly log: Log;
 }
 
+/** The state of `AccessRules`, which is stored in `accessFile`. */
 interface Kept {
-  /** The PostgreSQL version that accepted the lines of `proven`. */
+  /** The PostgreSQL version that accepted the lines in `proven`. */
   readonly version: string;
-  /** Hashes of accepted lines. */
+  /** The hashes of the lines that PostgreSQL has accepted. */
   readonly proven: readonly string[];
-  /** Null: guacamole's defaults. */
+  /** The rules that PostgreSQL is given, or null for guacamole's default rules. */
   readonly inForce: AccessLines | null;
-  /** The revision of the last request. */
+  /** The revision of the rules that the member requested last, whether or not they were accepted. */
   readonly askedRevision: number | null;
-  /** Why the desired rules are not in force. Null: they are. */
+  /** The reason why the desired rules are not in effect, or null if they are. */
   readonly problem: string | null;
 }
 
-/** Accepted lines are not checked again. Beyond this number they are forgotten. */
+/** The maximum number of accepted lines that are remembered, and therefore not tested again. */
 const PROVEN_MAX = 5_000;
+/** An empty list of rules, with which no application can connect. */
 const NOBODY: AccessLines = { revision: 0, hba: [], identMaps: [] };
 
 /**
- * Decides which rules for applications PostgreSQL gets: the desired ones once this host's PostgreSQL has accepted them, and until then
- * the old ones. With a file that it cannot read, PostgreSQL would not start.
+ * Decides which `pg_hba.conf` rules for applications PostgreSQL gets. It gets the desired rules once this
+ * host's PostgreSQL has accepted them in a test, and the previous rules until then, because PostgreSQL does
+ * not start with a file that it cannot parse.
  */
 export class AccessRules {
   readonly #options: AccessRulesOptions;
@@ -50,7 +53,7 @@ export class AccessRules {
     const kept = readJson(options.paths.accessFile);
     const { version } = options.installation;
     const none: Kept = { version, proven: [], inForce: null, askedRevision: null, problem: null };
-    // Written atomically by guacamole.
+    // guacamole writes this file atomically, so its content is not validated.
     this.#kept = (kept.ok ? (kept.value as Kept | null) : null) ?? none;
     if (!kept.ok) {
       const taken = "applications are refused until the member sends the pg_hba.conf rules again";
@@ -61,7 +64,7 @@ export class AccessRules {
     removeLeftOverTrials(options.paths.stateDirectory);
   }
 
-  /** The rules in force are unknown, so the member must send them again. */
+  /** True if the stored rules were lost to a damaged file, so that the member must send the rules again. */
   get isOwed(): boolean {
     return this.#isOwed;
   }
@@ -75,7 +78,10 @@ export class AccessRules {
     return { revision: inForce?.revision ?? null, askedRevision, problem };
   }
 
-  /** Uses these rules if PostgreSQL accepts them. Otherwise the old ones stay, and the problem is reported. */
+  /**
+   * Switches to these rules if PostgreSQL accepts them. Otherwise the previous rules stay in effect, and
+   * `status` reports the problem.
+   */
   async settle(wanted: AccessLines | null): Promise<void> {
     const { inForce, problem } = this.#kept;
     if (problem === null && JSON.stringify(inForce) === JSON.stringify(wanted)) return;
@@ -86,23 +92,31 @@ export class AccessRules {
     this.#isOwed = false;
   }
 
-  /** Call it before PostgreSQL starts: it may have another version than the one that accepted the rules. */
+  /**
+   * Tests the rules in effect again unless this PostgreSQL version has accepted them, and falls back to the
+   * default rules if it rejects them. Call this before PostgreSQL starts, because its version may have
+   * changed.
+   */
   async recheck(): Promise<void> {
     const { inForce } = this.#kept;
     if (inForce === null || this.#isProven(inForce)) return;
     const trial = await this.try(inForce);
-    // Rules that cannot be checked now were accepted earlier, and most likely are again.
+    // If the test cannot run, the rules stay. They were accepted earlier, so they are most likely still
+    // valid.
     if (trial.kind === "bad") this.#keep({ ...this.#kept, inForce: null, problem: whyNot(trial) });
   }
 
-  /** A rule that has a password stays, with a wrong one: without the rule, a later one might let more in. */
+  /**
+   * Replaces the secrets in the stored rules with a dummy value. The rules themselves stay, because without
+   * them a later rule might admit more clients.
+   */
   eraseSecrets(): void {
     const { inForce } = this.#kept;
     const erased = inForce && { ...inForce, hba: inForce.hba.map(withoutSecretOptions) };
     this.#keep({ ...this.#kept, proven: [], inForce: erased });
   }
 
-  /** Lets PostgreSQL check the rules, without using them. One check at a time. */
+  /** Lets PostgreSQL test the rules, without applying them. Tests run one at a time. */
   try(lines: AccessLines, isUnconfigured = false): Promise<AccessTrial> {
     const trial = this.#trials.then(() => this.#try(lines, isUnconfigured));
     this.#trials = trial.catch(() => undefined);
@@ -128,7 +142,10 @@ export class AccessRules {
     return trial;
   }
 
-  /** Each line stands alone: a line that was accepted in one file is accepted in another. */
+  /**
+   * Checks whether this PostgreSQL version has accepted every line before. Lines are independent, so a line
+   * that was accepted in one file is valid in any other.
+   */
   #isProven(lines: AccessLines): boolean {
     const { version, proven } = this.#kept;
     return (

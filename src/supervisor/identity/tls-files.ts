@@ -13,7 +13,10 @@ import type { StatePaths } from "../state-directory.ts";
 
 type InstallRequest = SupervisorRequest<"install-certificates">;
 
-/** All that the server's files are made of. */
+/**
+ * Everything from which PostgreSQL's TLS files are written: the member's certificate and the cluster's CAs,
+ * and the custom certificate (`shown`) and client CAs (`clients`) that the user supplies.
+ */
 interface Material extends Required<Pick<OwnTls, "shown" | "clients">> {
   readonly caPem: string;
   readonly certificatePem: string;
@@ -22,20 +25,24 @@ interface Material extends Required<Pick<OwnTls, "shown" | "clients">> {
 }
 
 /**
- * PostgreSQL's files for TLS. Their names are on the command line of a server that may run for years, so the owner's certificate and CAs
- * change their contents. On such a host the member's own certificate, with which it connects to others, has files of its own.
+ * Writes PostgreSQL's TLS files. Their names are on the command line of a server that may run for years, so a
+ * custom certificate or custom CAs change the contents of these files, and never their names. On a host with
+ * custom TLS, the member's certificate, with which the host connects to other members, is in separate files.
  */
 export class TlsFiles {
   readonly #paths: StatePaths;
-  /** Null: the host has nothing of the owner's. */
+  /**
+   * The material that is stored on a host with custom TLS. Null if the host has neither a custom certificate
+   * nor custom CAs.
+   */
   #kept: Material | null;
   #inUse = NO_OWN_TLS;
-  /** The owner's CAs in the server's files. */
+  /** The custom client CAs that are in the server's files now. */
   #trusted: Material["clients"] = null;
 
   constructor(paths: StatePaths, log: Log) {
     this.#paths = paths;
-    // Written atomically by guacamole.
+    // guacamole writes this file atomically, so its contents need no validation.
     this.#kept = readJsonOrWarn(paths.ownTlsFile, log, "the member sends its contents again");
   }
 
@@ -43,7 +50,9 @@ export class TlsFiles {
     return this.#inUse;
   }
 
-  /** What would be in use if the rules asked members for their password. */
+  /**
+   * The custom certificate and CAs that would be in use if `pg_hba.conf` asked members for their password.
+   */
   get offered(): OwnTlsInUse {
     return this.#kept === null ? NO_OWN_TLS : describe(this.#kept);
   }
@@ -52,29 +61,37 @@ export class TlsFiles {
     return memberFilesOf(this.#paths, this.#kept !== null);
   }
 
-  /** PostgreSQL and libpq refuse them if others may read them. */
+  /**
+   * The files with keys and passwords. PostgreSQL and libpq refuse such a file if other users may read it.
+   */
   get secrets(): readonly string[] {
     const { keyFile, passwordFile } = this.ofMember;
     return [...new Set([this.#paths.keyFile, keyFile, passwordFile])];
   }
 
-  /** Whether there is a revocation list, which PostgreSQL's configuration then names. */
+  /** Whether there is a revocation list, which PostgreSQL's configuration must then name. */
   get refusesRevoked(): boolean {
     return existsSync(this.#paths.revocationsFile);
   }
 
-  /** @returns what has changed. After `configuration` PostgreSQL's configuration has to be written again, with `arrange`. */
+  /**
+   * Stores the certificates that the member has sent.
+   * @returns what has changed. After `configuration`, the caller must write PostgreSQL's configuration again,
+   * and call `arrange`.
+   */
   install(request: InstallRequest): "nothing" | "contents" | "configuration" {
     const paths = this.#paths;
     const { caPem, certificatePem, privateKeyPem, own = {} } = request;
     const before = this.#kept;
     const { shown = before?.shown ?? null, clients = before?.clients ?? null, memberPassword } = own;
-    // The owner's lists cannot be used without the cluster's, and a member that has just started does not know yet that they are here.
+    // The revocation lists of custom CAs cannot be used without the cluster's lists. A member that has just
+    // started does not know yet that this host has custom lists, and may send none of the cluster's. So the
+    // previous ones are retained while the CAs are the same.
     const stillNeeded =
       clients?.revocationsPem != null && before?.caPem === caPem ? before.revocationsPem : null;
     const revocationsPem = request.revocationsPem ?? stillNeeded;
     const material = { caPem, certificatePem, privateKeyPem, revocationsPem, shown, clients };
-    // libpq reads it at each connection.
+    // libpq reads the password file at each connection, so no reload is needed.
     if (memberPassword !== undefined)
       write([[paths.passwordFile, `*:*:*:${REPLICATION_ROLE}:${memberPassword}\n`]]);
     const hasOwn = shown !== null || clients !== null;
@@ -97,12 +114,17 @@ export class TlsFiles {
     return isChanged ? "contents" : "nothing";
   }
 
-  /** @param asksPassword the rules ask members for their password. Only then may the owner's CAs be trusted, or its certificate be shown. */
+  /**
+   * Writes the server's files from the stored material, on a host with custom TLS.
+   * @param asksPassword whether `pg_hba.conf` asks members for their password. Only then may the custom CAs
+   * be trusted, or the custom certificate be presented.
+   */
   arrange(asksPassword: boolean): void {
     const kept = this.#kept;
     if (kept === null) return;
-    // With one list OpenSSL refuses every certificate whose CA has none: the clients of the owner's CA, or the members. So the owner's
-    // first lists wait for the cluster's.
+    // As soon as there is one revocation list, OpenSSL refuses every certificate whose CA has no list. That
+    // would lock out either the clients of the custom CA or the members. So the first custom lists are used
+    // only once the cluster's lists have arrived.
     const isWaiting = kept.clients?.revocationsPem != null && kept.revocationsPem === null;
     const meanwhile = this.#trusted?.revocationsPem === null ? this.#trusted : null;
     const clients = isWaiting ? meanwhile : kept.clients;
@@ -115,7 +137,11 @@ export class TlsFiles {
     });
   }
 
-  /** The lists come first: PostgreSQL may read its files at any moment, and refuses all certificates of a CA without a list. */
+  /**
+   * Writes the files that PostgreSQL reads, and returns whether any of them changed. The revocation lists are
+   * written first, because PostgreSQL may read its files at any moment, and refuses all certificates of a CA
+   * that has no list.
+   */
   #writeServerFiles(material: Material): boolean {
     const paths = this.#paths;
     const { shown, clients, revocationsPem } = material;
@@ -133,7 +159,7 @@ export class TlsFiles {
   }
 }
 
-/** What a host connects to other members with. */
+/** Returns the files with which this host connects to other members. */
 export function memberFilesOf(paths: StatePaths, hasOwnTls: boolean): MemberFiles {
   return {
     caFile: hasOwnTls ? paths.memberCaFile : paths.caFile,
@@ -143,7 +169,7 @@ export function memberFilesOf(paths: StatePaths, hasOwnTls: boolean): MemberFile
   };
 }
 
-/** @returns whether any of them had other contents. */
+/** Writes the files whose contents differ. @returns whether any file was written. */
 function write(files: readonly (readonly [file: string, contents: string])[]): boolean {
   const changed = files.filter(
     ([file, contents]) => !existsSync(file) || readFileSync(file, "utf8") !== contents,
@@ -158,7 +184,10 @@ export interface CertificateSummary {
   readonly endsAtMs: number;
 }
 
-/** @throws if the text has no certificate, or one that cannot be read. */
+/**
+ * Returns a summary of each certificate in a PEM text.
+ * @throws if the text has no certificate, or has one that cannot be read.
+ */
 export function summariesOf(text: string): readonly CertificateSummary[] {
   return pemsOf(text).map((pem) => {
     const { raw, issuer = "", validTo } = new X509Certificate(pem);

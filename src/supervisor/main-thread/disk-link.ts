@@ -2,12 +2,15 @@ import type { Log, LogFields } from "../../base/log.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Answered, Asked, CallName, DiskNews, FromDiskThread, ToDiskThread } from "./thread-protocol.ts";
 
-/** More lines than this are not kept while the log's disk hangs. */
+/** The maximum number of log lines that are queued while the log's disk hangs. Further lines are dropped. */
 const UNWRITTEN_LINES_MAX = 1_000;
 
-/** The front's end of the disk thread. Nothing here waits for that thread but a promise. */
+/**
+ * The main thread's connection to the disk thread. No method blocks on the disk thread, and a caller can only
+ * await a promise.
+ */
 export class DiskLink {
-  /** The log's file is on the data's volume, so the disk thread writes these lines, too. */
+  /** The main thread's log. The log file is on the data volume, so the disk thread writes these lines too. */
   readonly log: Log = {
     debug: (event, fields) => this.#write("debug", event, fields),
     info: (event, fields) => this.#write("info", event, fields),
@@ -21,7 +24,7 @@ export class DiskLink {
   #unwritten = 0;
   #dropped = 0;
 
-  /** @param entry the URL of a file that calls `serveDiskThread`. */
+  /** @param entry the URL of the worker's entry file, which calls `serveDiskThread`. */
   constructor(entry: string, onNews: (news: DiskNews) => void) {
     this.#worker = new Worker(entry);
     this.#worker.onerror = ({ message }) => this.#broken.reject(new Error(message));
@@ -36,12 +39,15 @@ export class DiskLink {
     };
   }
 
-  /** Rejects when the thread has crashed. The process must end then, so that the next supervisor gets the lock. */
+  /**
+   * Rejects when the disk thread has crashed. The process must then exit, so that the next supervisor gets
+   * the lock.
+   */
   get broken(): Promise<never> {
     return this.#broken.promise;
   }
 
-  /** On a disk that hangs it may never settle. */
+  /** Calls a function of the disk thread. If a disk hangs, the promise may never settle. */
   call<Name extends CallName>(name: Name, asked: Asked<Name>): Promise<Answered<Name>> {
     const message: ToDiskThread = { id: this.#nextId++, name, asked };
     const answer = Promise.withResolvers<unknown>();

@@ -1,6 +1,11 @@
 /**
- * What the supervisor does whatever its disks do. Requests go to the disk thread in the order in which they came, and only its answers say
- * that something was done. So nothing that is said here can count as a pledge, a position or a stamp for a lease.
+ * The supervisor's main thread, which keeps working when a disk hangs. It handles the requests from the
+ * socket, tests the disks, answers load balancers, and can stop PostgreSQL with signals. All other work on
+ * files is done by the disk thread.
+ *
+ * Requests are passed to the disk thread in the order of their arrival, and only the disk thread's answers
+ * confirm that something was done. So no answer of the main thread's own can serve as a pledge, as a WAL
+ * position, or as a timestamp for a lease.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -29,29 +34,51 @@ import { ServerGuard } from "./server-guard.ts";
 import type { DiskFacts, DiskNews, SupervisorSettings } from "./thread-protocol.ts";
 
 export interface FrontOptions {
-  /** As for `DiskLink`. */
+  /** The URL of the disk thread's entry file. */
   readonly diskThread: string;
   readonly clock: Clock;
   readonly onEvent: (event: SupervisorEvent) => void;
+  /**
+   * Called when this supervisor is to make way. With `granted`, the next supervisor may take over. With
+   * `covered`, the data volume was mounted over this supervisor's directory.
+   */
   readonly onTurn: (why: "granted" | "covered") => void;
 }
 
-/** A member gives a look two seconds, and is to hear of the disks before. */
+/**
+ * How long a `look` request, which is the member's status probe, may wait for the disk thread. The member
+ * gives up after two seconds, and must learn about a stalled disk before then.
+ */
 const LOOK_PATIENCE_MS = 1_500;
 const LOOK_AGAIN_MS = 100;
-/** A look is given up only if the test of a disk has waited for so long, too. Otherwise the host is just busy. */
+/**
+ * A disk is considered stalled once its test has been pending for this time. An overdue `look` request is
+ * refused only if a disk is stalled, because otherwise the host is merely busy.
+ */
 const STALLED_MS = 1_000;
-/** A load balancer gives a check half a second. */
+/**
+ * How long a health check waits for fresh facts from the disk thread. A load balancer gives a health check
+ * half a second.
+ */
 const FACTS_PATIENCE_MS = 200;
-/** More requests than this are not kept for a thread that waits for a disk. */
+/**
+ * The maximum number of requests that may wait for the disk thread. Further requests are refused, except for
+ * `stop` and `look`.
+ */
 const WAITING_MAX = 1_000;
-/** A disk that hangs does not hold up the end of the tests for longer. */
+/** How long the supervisor waits for the disk tests to stop when it exits, in case a disk hangs. */
 const DISKS_STOP_MS = 500;
 
-/** How often orphans are looked for. Longer than a calm pace, so that the member's looks see to it. */
+/**
+ * The interval of the check for orphaned processes. It is longer than the probe interval of an idle member,
+ * so that the check usually runs together with one of the member's probes.
+ */
 const ORPHANS_MS = 2_200;
 
-/** The handlers of the lane `front`. `line`: the number of the connection. */
+/**
+ * The handlers of the messages in the lane `front`, which the main thread handles. `connectionId` is the
+ * number of the connection.
+ */
 const HANDLERS: {
   readonly [Kind in KindIn<"front">]: (
     front: Front,
@@ -81,23 +108,32 @@ export class Front {
   readonly link: DiskLink;
   readonly health: HealthResponder;
   readonly lines = new MemberLines();
-  /** `guacamole shutdown --final` has its result. The member ends now, and then this process, so that no mount is in use. */
+  /**
+   * True once `guacamole shutdown --final` has received its result. The member then exits, and after it this
+   * process, so that no mount stays in use.
+   */
   isHostStopping = false;
   readonly #options: FrontOptions;
   readonly #guard: ServerGuard;
   #disks: DiskWatch | null = null;
-  /** Started only in a container. */
+  /** The periodic task that reaps orphaned processes. It is started only in a container. */
   readonly orphans: Chore;
-  /** The looks that the disk thread has not answered, oldest first. */
+  /** The `look` requests that the disk thread has not answered yet, oldest first. */
   readonly #looks = new Set<{ readonly sinceMs: number }>();
   #waiting = 0;
   #isEnding = false;
   #ending: OrderlyEnd | null = null;
   #isFinal = false;
-  /** The end of PostgreSQL was told from here, and a member counts each that it hears of. */
+  /**
+   * True if the main thread has reported PostgreSQL's exit itself. The disk thread's report of the same exit
+   * is then dropped, because the member counts every exit that it receives.
+   */
   #hasToldOfEnd = false;
   #facts: DiskFacts | null = null;
-  /** Resolves when the facts are new, or have been waited for long enough. It stays until they come, so that no questions pile up. */
+  /**
+   * The pending request for facts from the disk thread. The promise resolves when the facts arrive, or after
+   * `FACTS_PATIENCE_MS`. It stays set until the facts arrive, so that requests do not pile up.
+   */
   #asking: Promise<void> | null = null;
 
   constructor(options: FrontOptions) {
@@ -122,7 +158,11 @@ export class Front {
     });
   }
 
-  /** @returns the path of the socket, which is free. @throws {Error} as `runSupervisor` does. */
+  /**
+   * Starts the supervisor's work on the disk thread, and the disk tests.
+   * @returns the path of the socket, which is free to be bound.
+   * @throws {Error} the same errors as `runSupervisor`.
+   */
   async begin(settings: SupervisorSettings): Promise<string> {
     const { paths, socketPath } = await this.link.call("begin", settings);
     this.#disks = new DiskWatch(paths, this.#options.clock, () => this.#options.onEvent({ kind: "disks" }));
@@ -132,22 +172,24 @@ export class Front {
     return socketPath;
   }
 
-  /** As in `share-health`. */
+  /**
+   * Paces the disk tests by the probe interval of an idle member, which the message `share-health` supplies.
+   */
   pace(calmMs: number): void {
     this.#disks?.pace(calmMs);
   }
 
-  /** Null: this host does not end. */
+  /** The orderly shutdown of this host, or null if the host is not shutting down. */
   get ending(): OrderlyEnd | null {
     return this.#ending;
   }
 
-  /** The host really stops, and nothing runs here any more. */
+  /** True if the host's shutdown is final, and has stopped PostgreSQL. */
   get isOver(): boolean {
     return this.#isFinal && this.#ending?.report.step === "stopped";
   }
 
-  /** One that is under way keeps its deadline. */
+  /** Starts the orderly shutdown of this host. A shutdown that is already under way keeps its deadline. */
   beginEnd({ withinMs, drainMs, isFinal }: NonNullable<SupervisorRequest<"end-host">["begin"]>): OrderlyEnd {
     this.#isFinal ||= isFinal === true;
     this.#ending ??= new OrderlyEnd(
@@ -165,7 +207,7 @@ export class Front {
     return this.#ending;
   }
 
-  /** @returns whether there was one. */
+  /** Cancels the shutdown of this host. @returns whether a shutdown was under way. */
   cancelEnd(): boolean {
     const ending = this.#ending;
     [this.#ending, this.#isFinal, this.isHostStopping] = [null, false, false];
@@ -173,12 +215,14 @@ export class Front {
     return ending !== null;
   }
 
-  /** From now on a member can only look, and stop PostgreSQL. */
+  /** Makes the supervisor refuse all further requests except `look` and `stop`. */
   refuseWork(): void {
     this.#isEnding = true;
   }
 
-  /** PostgreSQL lives on. A lease is enforced until this resolves. */
+  /**
+   * Shuts the supervisor down, and leaves PostgreSQL running. A lease is enforced until the promise resolves.
+   */
   async end(): Promise<void> {
     await this.#disks?.stop(DISKS_STOP_MS);
     await this.link.call("end", null);
@@ -186,10 +230,10 @@ export class Front {
   }
 
   /**
-   * Never rejects.
+   * Handles one request. The promise never rejects.
    *
-   * @param line the number of the connection. Null: the supervisor asks itself.
-   * @returns null if this supervisor ends instead.
+   * @param connectionId the number of the connection, or null if the supervisor makes the request itself.
+   * @returns null if this supervisor exits instead of answering.
    */
   async handle(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
     if (request.kind === "look") return this.#look(request, line);
@@ -201,9 +245,11 @@ export class Front {
       const before = this.lines.isCurrentMember(line) ? this.#ending.before(request) : null;
       if (before !== null) await before;
     }
-    // The first request of a member on each connection.
+    // This is the first request that a member sends on each connection, so it identifies the connection as
+    // the member's.
     if (request.kind === "install-certificates" && line !== null) this.lines.claim(line);
-    // The compiler does not see that the request and the handler are of the same message.
+    // The cast is needed because the compiler cannot see that the request and the handler belong to the same
+    // kind of message.
     const answer =
       isOfFront(request) && line !== null ? HANDLERS[request.kind](this, request as never, line) : {};
     let isAnswered = false;
@@ -211,7 +257,8 @@ export class Front {
       void this.#guard.backUp(request, () => isAnswered);
     if (request.kind !== "stop" && this.#waiting >= WAITING_MAX)
       return { ok: false, code: "unavailable", message: "too many requests wait for the supervisor's disk" };
-    // This process ends with its host, and could not keep a consumer's connection open (`ConsumerWatch` in `fast-stop.ts`).
+    // The stop must wait for logical consumers, because this process exits with its host, and could not keep
+    // a consumer's connection open (`ConsumerWatch` in `fast-stop.ts`).
     const isLastStop = request.kind === "stop" && this.#ending !== null;
     const response = await this.#forward(isLastStop ? { ...request, awaitsConsumers: true } : request, line);
     isAnswered = true;
@@ -226,7 +273,11 @@ export class Front {
     return this.#diskStatus.find(({ pendingMs }) => (pendingMs ?? 0) >= STALLED_MS);
   }
 
-  /** Only if a disk is to blame: the disk thread's own word says how PostgreSQL ended. @returns whether it was told. */
+  /**
+   * Reports PostgreSQL's exit to the member, but only if a disk is stalled. Otherwise the disk thread's
+   * report is better, because it says how PostgreSQL exited.
+   * @returns whether the exit was reported.
+   */
   #tellOfEnd(): boolean {
     if (this.#stalledDisk === undefined) return false;
     this.#hasToldOfEnd = true;
@@ -276,7 +327,10 @@ export class Front {
     return Promise.race([answered, given.promise]);
   }
 
-  /** Null: no look is overdue, or no disk is to blame. */
+  /**
+   * Returns the refusal of a `look` request that names the stalled disk. Returns null if no `look` request is
+   * overdue, or if no disk is stalled.
+   */
   #stalledAnswer(): SupervisorResponse | null {
     const [oldest] = this.#looks;
     if (oldest === undefined || this.#options.clock.nowMs() - oldest.sinceMs < LOOK_PATIENCE_MS) return null;

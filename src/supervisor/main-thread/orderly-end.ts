@@ -1,8 +1,14 @@
 /**
- * The orderly end of this host or container: withdraws the pooler, lets the member hand over, lets transactions end, and stops PostgreSQL.
- * It needs neither the member nor a majority, and no wait outlasts its part of the deadline.
+ * The orderly shutdown of this host or container. Its steps are:
+ * 1. Withdraw the pooler, so that new clients go to other hosts.
+ * 2. Let the member switch over, if its PostgreSQL is the primary.
+ * 3. Let running transactions finish.
+ * 4. Wait for the member again, so that hosts which shut down together stop in order.
+ * 5. Stop PostgreSQL.
  *
- * Nothing of it is on disk. So it lasts exactly as long as this process: until the next boot, soft reboot or container.
+ * The shutdown needs neither the member nor a Raft majority, and no wait exceeds its share of the deadline.
+ * Nothing about the shutdown is stored on disk. So it remains in effect exactly as long as this process runs,
+ * which is until the next boot, soft reboot or container.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -30,34 +36,52 @@ export interface OrderlyEndOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly guard: Pick<ServerGuard, "server" | "isLeaseRunningOut" | "advancedAtMs">;
-  /** Never rejects. */
+  /** Sends a request to this supervisor itself. The promise never rejects. */
   readonly ask: (request: SupervisorRequest) => Promise<SupervisorResponse | null>;
   readonly hasMember: () => boolean;
-  /** Called each second, also for a member that has only just connected. */
+  /**
+   * Notifies the member of the shutdown. It is called every second, so that a member that has only just
+   * connected is notified too.
+   */
   readonly tellMember: () => void;
 }
 
+/**
+ * What the member reports in `follow-end`: what a step of the shutdown must still wait for, and why there is
+ * no switchover.
+ */
 type Word = NonNullable<SupervisorRequest<"follow-end">["word"]>;
 
 const POLL_MS = 100;
 const LAST_POLL_MS = 5;
 const TELL_MS = 1_000;
-/** The other members have heard of this end by then: their poolers send no more readers, and those that end too are known. */
+/**
+ * The time after which the other members know of this shutdown. By then their poolers send no more readers to
+ * this host, and it is known which other hosts shut down too.
+ */
 const SPREAD_MS = 2_000;
 const MEMBER_SILENT_MS = 5_000;
-/** A transaction that has run for longer is waited for while all others go on. */
+/**
+ * A transaction that has run for longer than this is waited for, while all other sessions continue to work.
+ */
 const SHORT_MS = 1_000;
-/** For how long new sessions are refused while the last transactions end. */
+/** How long new sessions are refused while the last transactions finish. */
 const LAST_MS = 5_000;
 const FAILURES_MAX = 3;
 const LOOK_MS = 3_000;
-/** A stop that stands still for so long waits no more for the archive or for consumers, and holds up no failover. */
+/**
+ * The bounds of the time for which PostgreSQL's stop may make no progress. After that time the stop waits no
+ * longer for the archive or for logical consumers, and no longer delays a failover.
+ */
 const STILL_MS = { least: 3_000, most: 30_000 };
-/** The next supervisor would know of no end. */
+/**
+ * The requests that are refused during the shutdown. `hand-over` is among them, because the next supervisor
+ * would not know of the shutdown.
+ */
 const REFUSED: readonly MessageKind[] = [...NOT_WHILE_ENDING, "hand-over"];
 
 export class OrderlyEnd {
-  /** Resolves when PostgreSQL is stopped, or the end was cancelled. Never rejects. */
+  /** Resolves when PostgreSQL is stopped, or when the shutdown was cancelled. The promise never rejects. */
   readonly done: Promise<void>;
   readonly #options: OrderlyEndOptions;
   readonly #beganAtMs: number;
@@ -72,7 +96,7 @@ export class OrderlyEnd {
   #problem: string | null = null;
   #word: Word | null = null;
   #heardAtMs: number;
-  /** Null: no primary is being stopped. */
+  /** The time at which the stop of a primary started. Null if no primary is being stopped. */
   #primaryStopsSinceMs: number | null = null;
 
   constructor(options: OrderlyEndOptions, withinMs: number, drainMs?: number) {
@@ -91,13 +115,17 @@ export class OrderlyEnd {
     return { step: this.#step, isCalm: this.#isCalm, isLate: this.#isLate, notes: this.#notes, ...problem };
   }
 
-  /** A member that asks, and never says anything to the step that waits for it, gets no answers: the disk thread hangs. */
+  /**
+   * Records the member's `follow-end` request. A request without a report shows that the member is responsive
+   * only in the step `draining`. In the other steps, a member that keeps asking without reporting anything is
+   * not receiving the answers, because the disk thread hangs.
+   */
   hear(word: Word | undefined): void {
     if (word !== undefined || this.#step === "draining") this.#heardAtMs = this.#options.clock.nowMs();
     this.#word = word ?? null;
   }
 
-  /** A switchover or a stop that has begun goes on. */
+  /** Cancels the shutdown. A switchover or a stop of PostgreSQL that has already started continues. */
   cancel(): void {
     this.#isCancelled = true;
     clearInterval(this.#timer);
@@ -105,15 +133,22 @@ export class OrderlyEnd {
     void this.#options.ask({ kind: "withdraw-pooler", isOver: true });
   }
 
-  /** Null: the request may be carried out. */
+  /**
+   * Returns the refusal of a request that is not allowed during the shutdown, or null if the request may be
+   * carried out.
+   */
   refusalOf({ kind }: SupervisorRequest): SupervisorResponse | null {
     return REFUSED.includes(kind) ? { ok: false, code: "unavailable", message: WHY_ENDED } : null;
   }
 
-  /** What a member's request has to wait for. Null: nothing, so that it keeps its place among the others. */
+  /**
+   * Returns a promise that the member's request must wait for. Returns null if there is nothing to wait for,
+   * so that the request keeps its position in the order of requests.
+   */
   before(request: SupervisorRequest): Promise<unknown> | null {
     if (request.kind !== "stop" && request.kind !== "pledge") return null;
-    // The leader takes a primary that shuts down for lost. Force would only cost its last transactions, and its clean end.
+    // The leader treats a primary that is shutting down as lost, and starts a failover. Stopping that primary
+    // by force would only cost its last transactions and its clean shutdown.
     if (this.#primaryStopsSinceMs !== null) return this.#whilePrimaryAdvances();
     const isPlanned = request.kind === "stop" && request.mode === "fast" && request.whileAdvancing === true;
     return isPlanned ? this.#look().then((look) => this.#endSessions(look)) : null;
@@ -136,7 +171,10 @@ export class OrderlyEnd {
     return this.#passedMs >= this.#times.drainMs;
   }
 
-  /** A lease that ends would stop PostgreSQL by force. */
+  /**
+   * Whether the shutdown may keep waiting. It must not wait while the lease runs out, because an expired
+   * lease would stop PostgreSQL by force.
+   */
   get #mayWait(): boolean {
     return (
       !this.#isCancelled && this.#passedMs < this.#times.stopMs && !this.#options.guard.isLeaseRunningOut
@@ -159,7 +197,10 @@ export class OrderlyEnd {
     this.#step = "stopped";
   }
 
-  /** @param awaited null: nothing any more. */
+  /**
+   * Waits until `awaited` returns null, or until no time is left.
+   * @param awaited returns a phrase for what is still being waited for.
+   */
   async #until(awaited: () => string | null): Promise<void> {
     for (let what = awaited(); what !== null; what = awaited()) {
       if (!this.#mayWait) return this.#note(`There is no time left to wait for ${what}.`);
@@ -192,7 +233,7 @@ export class OrderlyEnd {
     await this.#until(() => (isOver || this.#isStuck ? null : "the pooler's transactions"));
   }
 
-  /** Keeps `isCalm` until the stop. */
+  /** Polls the running transactions until the stop of PostgreSQL begins, and keeps `#isCalm` up to date. */
   async #watchTransactions(): Promise<void> {
     const { clock, guard } = this.#options;
     const place = (await this.#look())?.postmaster?.place;
@@ -218,21 +259,27 @@ export class OrderlyEnd {
     running?.close();
   }
 
-  /** A smart shutdown refuses new sessions. Each present one ends between two transactions, and those that are too old are not waited for. */
+  /**
+   * Terminates the client sessions without interrupting their transactions. A smart shutdown makes PostgreSQL
+   * refuse new sessions, and each existing session is then terminated between two transactions. Transactions
+   * that were already older than `LAST_MS` at the start are not waited for.
+   */
   async #endSessions(look: SupervisorReport | null): Promise<void> {
     const { clock, guard } = this.#options;
     const [{ server }, place] = [guard, look?.postmaster?.place];
     if (server === null || place === undefined || !this.#mayWait) return;
     const running = new RunningTransactions(place, clock);
     try {
-      // It has to be in before the signal.
+      // This query opens the monitoring session, which must be connected before the signal makes PostgreSQL
+      // refuse new sessions.
       await running.ages().catch(() => running.ages());
       signalProcess(server, "SIGTERM");
       const beganAtMs = clock.nowMs();
       for (let passedMs = 0; passedMs < LAST_MS && this.#mayWait; passedMs = clock.nowMs() - beganAtMs) {
         const sessions = await running.endIdle();
         const tooOld = (await running.ages()).filter((ms) => ms - passedMs > LAST_MS);
-        // A session that is idle now could begin its next transaction before the stop.
+        // Idle sessions are included in the count, because a session that is idle now could start its next
+        // transaction before the stop.
         if (running.isStuck || tooOld.length >= sessions) break;
         await clock.sleep(LAST_POLL_MS);
       }
@@ -261,7 +308,10 @@ export class OrderlyEnd {
     else log.error("supervisor.stop.failed", { message: this.#problem });
   }
 
-  /** Null: the disk thread does not answer. */
+  /**
+   * Asks the disk thread for its report on PostgreSQL. Returns null if the disk thread does not answer in
+   * time.
+   */
   async #look(): Promise<SupervisorReport | null> {
     const answer = await withinOr(
       this.#options.ask({ kind: "look" }),

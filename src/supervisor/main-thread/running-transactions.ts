@@ -1,4 +1,7 @@
-/** The applications' transactions on this host's PostgreSQL, for an end that lets them finish. */
+/**
+ * Monitors the applications' transactions on this host's PostgreSQL, so that a shutdown of the host can let
+ * them finish.
+ */
 import type { Clock } from "../../base/clock.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { ServerPlace } from "../../cluster/managed-settings.ts";
@@ -7,18 +10,28 @@ import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts
 import { superuserSession } from "../../postgres/session-settings.ts";
 
 const ANSWER_MS = 3_000;
-/** A commit that has waited for standbys for so long will not get them, and others wait for its locks. */
+/**
+ * A commit that has waited for synchronous standbys for this time is considered stuck. It will not be
+ * acknowledged, and other transactions wait for its locks.
+ */
 const STUCK_MS = 2_000;
-/** Either may have been dropped. */
+/**
+ * The databases that are tried in alternation for the connection, because either one may have been dropped.
+ */
 const DATABASES = ["postgres", "template1"];
 
-/** guacamole's own sessions on the socket track no activity, so they are neither idle nor in a transaction here. */
+/**
+ * guacamole's own sessions on the Unix socket do not track their activity, so these queries see them as
+ * neither idle nor in a transaction.
+ */
 const SESSIONS = `FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename NOT IN ('${POOLER_ROLE}', '${REPLICATION_ROLE}')`;
 const RUNNING = `SELECT pid || ' ' || xact_start AS id, wait_event, 1000 * extract(epoch FROM clock_timestamp() - xact_start) AS ms
   ${SESSIONS} AND xact_start IS NOT NULL`;
 /**
- * A statement sees the sessions as they were at its first look, and each one that it ends takes the processor from it. So it looks again just
- * before each signal. With thousands of sessions those looks take long, and it leaves the rest to the next statement.
+ * Terminates the idle sessions. A statement sees `pg_stat_activity` as it was at the statement's first read,
+ * and each backend that it terminates takes CPU time from it. So the statement reads a session's state again
+ * just before each signal. With thousands of sessions these reads take long, so after one second the
+ * statement leaves the rest to the next statement.
  */
 const END_IDLE = `SELECT count(*) AS sessions, count(CASE
     WHEN state <> 'idle' OR clock_timestamp() > statement_timestamp() + interval '1 s' THEN NULL
@@ -27,13 +40,13 @@ const END_IDLE = `SELECT count(*) AS sessions, count(CASE
   ${SESSIONS} AND (state IN ('idle', 'active') OR xact_start IS NOT NULL)`;
 
 export class RunningTransactions {
-  /** At the last look, commits waited for standbys in vain. */
+  /** True if, at the last query, a commit had waited for synchronous standbys for `STUCK_MS` or longer. */
   isStuck = false;
   readonly #place: ServerPlace;
   readonly #clock: Clock;
   #session: PoolerSession | null = null;
   #failures = 0;
-  /** Since when each commit is seen to wait for standbys. */
+  /** For each commit that waits for synchronous standbys, the time at which it was first seen waiting. */
   #waiting = new Map<string | undefined, number>();
 
   constructor(place: ServerPlace, clock: Clock) {
@@ -41,7 +54,11 @@ export class RunningTransactions {
     this.#clock = clock;
   }
 
-  /** @returns for how many milliseconds each has run; none if they cannot commit. @throws {Error} if PostgreSQL does not say. */
+  /**
+   * @returns the age of each running transaction, in milliseconds. The list is empty if commits are stuck,
+   * because the transactions cannot finish then.
+   * @throws {Error} if the query fails.
+   */
   async ages(): Promise<readonly number[]> {
     const rows = await this.#ask(RUNNING);
     const nowMs = this.#clock.nowMs();
@@ -51,7 +68,11 @@ export class RunningTransactions {
     return this.isStuck ? [] : rows.map(({ ms }) => Number(ms));
   }
 
-  /** Ends the sessions that are between two transactions. @returns how many it has found, idle or not. @throws {Error} as above. */
+  /**
+   * Terminates the sessions that are between two transactions.
+   * @returns the number of sessions that were found, idle or not.
+   * @throws {Error} if the query fails.
+   */
   async endIdle(): Promise<number> {
     return Number((await this.#ask(END_IDLE))[0]?.["sessions"]);
   }

@@ -1,6 +1,10 @@
 /**
- * Sees PostgreSQL end, and ends it, by the process table and signals alone. The disk thread does both first, and knows more. This stands
- * behind it, because that thread may wait for a disk at any moment. PostgreSQL ignores the second signal of a kind, so neither asks the other.
+ * Detects PostgreSQL's exit, and stops PostgreSQL, using only the process table and signals.
+ *
+ * The disk thread normally does both first, and knows more. This class is its fallback on the main thread,
+ * because the disk thread may block on a disk at any moment. So a requested stop and the expiry of a lease
+ * take effect even while a disk hangs. PostgreSQL ignores a second signal of the same kind, so the two
+ * threads need not coordinate.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -17,13 +21,19 @@ export interface ServerGuardOptions {
   readonly hostTime: HostTime;
   readonly log: Log;
   readonly isDiskStalled: () => boolean;
-  /** PostgreSQL has ended, and the disk thread has not said so. Called again and again, until it has or this returns true. */
+  /**
+   * Called when PostgreSQL has exited and the disk thread has not reported the exit. The call is repeated
+   * until the disk thread reports the exit, or until the callback returns true.
+   */
   readonly onUntoldEnd: () => boolean;
 }
 
-/** How long the disk thread has to tell of an end, or to carry out a stop. */
+/** How long the disk thread has to report an exit or to carry out a stop, before the main thread steps in. */
 const GRACE_MS = 250;
-/** Under a lease that is over, a server may still come. */
+/**
+ * The interval at which an expired lease is checked again, because a server may still be started under that
+ * lease.
+ */
 const LEASE_LOOK_MS = 100;
 
 export class ServerGuard {
@@ -33,7 +43,7 @@ export class ServerGuard {
   #endTimer: Timer | undefined;
   #lease: Lease | null = null;
   readonly #leaseAlarm = new HostAlarm(() => this.#lookAtLease());
-  /** The server that is being ended because its lease is over. */
+  /** The server that is being stopped because its lease has expired. */
   #expired: StartedProcess | null = null;
   #advancedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -41,30 +51,36 @@ export class ServerGuard {
     this.#options = options;
   }
 
-  /** The postmaster that the disk thread has named last. It may have ended since. */
+  /** The postmaster that the disk thread reported last. It may have exited since. */
   get server(): StartedProcess | null {
     return this.#server;
   }
 
-  /** Names the PostgreSQL that runs; null: none does, or it was stopped by a signal. */
+  /**
+   * Identifies the running postmaster by its process id and start time. Null if no postmaster runs, or if it
+   * is suspended by a signal such as SIGSTOP.
+   */
   get awakeName(): string | null {
     if (this.#server === null) return null;
     const { pid, startTicks } = this.#server;
     return isSameProcess(pid, startTicks) && processState(pid) !== "stopped" ? `${pid} ${startTicks}` : null;
   }
 
-  /** When a stop last advanced. */
+  /** The time at which a stop of PostgreSQL last made progress. */
   get advancedAtMs(): number {
     return this.#advancedAtMs;
   }
 
-  /** The lease that PostgreSQL may still be primary under. */
+  /**
+   * The lease under which PostgreSQL may still run as primary. Null if there is no lease, or if it is time to
+   * stop PostgreSQL.
+   */
   get standingLease(): Lease | null {
     const lease = this.#lease;
     return lease !== null && this.#options.hostTime.nowMs() < stopsAtMs(lease) ? lease : null;
   }
 
-  /** PostgreSQL is primary under a lease that has missed half of its renewals. */
+  /** Whether PostgreSQL runs as primary under a lease of which less than half the duration remains. */
   get isLeaseRunningOut(): boolean {
     const lease = this.#lease;
     if (lease === null || this.#server === null) return false;
@@ -86,12 +102,18 @@ export class ServerGuard {
     this.#lookAtLease();
   }
 
-  /** The disk thread says so again and again while a stop advances. One that waits for a disk says nothing. */
+  /**
+   * Records that a stop has made progress. The disk thread reports progress repeatedly during a stop, and
+   * reports nothing while it is blocked on a disk.
+   */
   noteAdvance(): void {
     this.#advancedAtMs = this.#options.clock.nowMs();
   }
 
-  /** Ends the present server, unless the disk thread answers the same request in a moment. */
+  /**
+   * Stops the current server with signals, unless the disk thread answers the same `stop` request within
+   * `GRACE_MS`.
+   */
   async backUp(request: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
     const { mode, deadlineMs, whileAdvancing, cleanWithinMs } = request;
     const server = this.#server;
@@ -117,7 +139,10 @@ export class ServerGuard {
     void this.#end(server, fastMs, immediateMs);
   }
 
-  /** @param fastMs null: it begins with an immediate stop. */
+  /**
+   * Stops the server by a fast shutdown, then by an immediate shutdown, and finally with SIGKILL.
+   * @param fastMs the time for the fast shutdown, or null to start with the immediate shutdown.
+   */
   async #end(
     server: StartedProcess,
     fastMs: number | null,
@@ -136,7 +161,9 @@ export class ServerGuard {
     if (this.#options.isDiskStalled()) killChildren(server);
     await clock.sleep(immediateMs);
     if (!isSameProcess(server.pid, server.startTicks)) return;
-    // A postmaster that waits for its disk passes no signal on, and does not die, so its children go on serving. It may fork until it is hit.
+    // A postmaster that is blocked on its disk forwards no signal and does not die, so its children would
+    // keep serving. The children are listed a second time, because the postmaster may fork until it is
+    // killed.
     const children = childrenOf(server);
     for (const each of [server, ...children]) killProcess(each);
     for (const each of childrenOf(server)) killProcess(each);
@@ -145,8 +172,10 @@ export class ServerGuard {
 }
 
 /**
- * The postmaster writes to its log before it passes a signal on. So does a child that gets SIGQUIT from anybody else, and nothing ends one
- * that waits there. The senders are last, so that no commit is acknowledged after them.
+ * Kills the postmaster's children while a disk is stalled. The postmaster writes to its log before it
+ * forwards a signal. A child that gets SIGQUIT from any other process also writes to the log first, and no
+ * shutdown ends a child that is blocked in that write. The WAL senders are killed last, so that no commit is
+ * acknowledged after they are gone.
  */
 function killChildren(server: StartedProcess): void {
   const senders: StartedProcess[] = [];

@@ -1,4 +1,7 @@
-/** What the supervisor's two threads say to each other, as JSON. Each hears the other in order. */
+/**
+ * The messages that the supervisor's main thread and disk thread exchange, as JSON. Each thread receives the
+ * other's messages in the order in which they were sent.
+ */
 import type { LogFields } from "../../base/log.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
@@ -9,39 +12,51 @@ import type { StatePaths } from "../state-directory.ts";
 import type { KnownAlone } from "../status/view-alone.ts";
 
 export interface SupervisorSettings {
-  /** PGDATA, absolute. The supervisor's own files are beside it, in `<PGDATA>.guacamole/`. */
+  /** The absolute path of PGDATA. The supervisor's own files are beside it, in `<PGDATA>.guacamole/`. */
   readonly dataDirectory: string;
   readonly binDirectory: string;
-  /** Null: `supervisor.sock` in the state directory. */
+  /** The path of the supervisor's socket. If null, the socket is `supervisor.sock` in the state directory. */
   readonly socketPath: string | null;
-  /** This is the first process of a container, which ends with it. So PostgreSQL is stopped cleanly first, and orphans are reaped. */
+  /**
+   * True if the supervisor is the first process of a container, which stops when the supervisor exits. The
+   * supervisor then stops PostgreSQL cleanly before it exits, and reaps orphaned processes.
+   */
   readonly isContainer: boolean;
   readonly startedWith: StartedWith;
-  /** Version and commit of this binary. */
+  /** The version and commit of this binary. */
   readonly release: string;
-  /** Starts the process in which a rehearsal runs. */
+  /** The command that starts the process in which a restore test runs. */
   readonly rehearsalCommand: readonly string[];
-  /** Replaces a running supervisor of another release, or with other settings. Otherwise a running one is an error. */
+  /**
+   * True if this supervisor replaces a running supervisor of another release, or with other settings.
+   * Otherwise a running supervisor is an error.
+   */
   readonly isReplacement: boolean;
 }
 
-/** What answers for load balancers depend on, and only the disk thread can find out. */
+/** The facts that the answers to load balancers depend on, and that only the disk thread can find out. */
 export interface DiskFacts
   extends Pick<KnownAlone, "hasStandbySignal" | "promises" | "pooler" | "poolerClosedFor"> {
-  /** Absent: not asked for. */
+  /**
+   * The role in which a server that is not adopted yet currently serves. Absent if the main thread did not
+   * ask for it.
+   */
   readonly existingServes?: ReturnType<NonNullable<KnownAlone["existingServes"]>>;
 }
 
-/** What the front asks of the disk thread, with the answers. */
+/** The functions that the main thread calls on the disk thread, with their answers. */
 export interface DiskCalls {
-  /** Takes the lock, and finds PostgreSQL again. */
+  /** Takes the supervisor's lock, and finds a PostgreSQL that is already running. */
   readonly begin: (settings: SupervisorSettings) => {
     readonly paths: StatePaths;
     readonly socketPath: string;
   };
-  /** The front has bound the socket. */
+  /** Notifies the disk thread that the main thread has bound the socket. */
   readonly listening: (nothing: null) => null;
-  /** `line` is the number of the connection; null: the supervisor asks itself. Answers null if this supervisor ends instead. */
+  /**
+   * Carries out a request. The number of the connection is null if the supervisor makes the request itself.
+   * The answer is null if this supervisor exits instead of answering.
+   */
   readonly request: (asked: {
     readonly request: SupervisorRequest;
     readonly line: number | null;
@@ -54,7 +69,10 @@ export interface DiskCalls {
     readonly fields: LogFields;
   }) => null;
   readonly removeSocket: (nothing: null) => null;
-  /** Gives the lock to the next supervisor. It is answered only if that one does not come up. */
+  /**
+   * Releases the lock to the next supervisor. The call is answered only if the next supervisor does not come
+   * up.
+   */
   readonly standBy: (nothing: null) => null;
   readonly end: (nothing: null) => null;
 }
@@ -69,18 +87,27 @@ export interface ToDiskThread {
   readonly asked: unknown;
 }
 
-/** What the disk thread says unasked, and before it touches the disk for it. */
+/**
+ * The updates that the disk thread sends without being asked. It sends each update before it touches the disk
+ * for the same matter.
+ */
 export type DiskNews =
   | { readonly kind: "event"; readonly event: SupervisorEvent }
-  /** The postmaster, which was seen to work in the data directory. Null: none runs. */
+  /** The postmaster that was found to work in the data directory. `server` is null if no postmaster runs. */
   | { readonly kind: "server"; readonly server: StartedProcess | null }
-  /** The lease under which PostgreSQL is primary, or is about to be. Null: there is none for this process to enforce. */
+  /**
+   * The lease under which PostgreSQL is primary, or is about to become primary. `lease` is null if this
+   * process has no lease to enforce.
+   */
   | { readonly kind: "lease"; readonly lease: Lease | null }
-  /** A fast stop has got more time. */
+  /** A fast shutdown has made progress, and has been given more time. */
   | { readonly kind: "stop-advances" }
-  /** The next supervisor was told that it can take over. */
+  /** The next supervisor was notified that it can take over. */
   | { readonly kind: "granted" }
-  /** The data's volume was mounted after this supervisor began. */
+  /**
+   * The data volume was mounted after this supervisor started, and hides the directory that this supervisor
+   * uses.
+   */
   | { readonly kind: "covered" };
 
 export type FromDiskThread =

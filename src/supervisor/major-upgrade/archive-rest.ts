@@ -1,4 +1,7 @@
-/** The old major's last WAL. A planned stop does not wait for a slow archiver, and no server of that major runs afterwards. */
+/**
+ * Archives the last WAL of the old major version. A planned shutdown does not wait for a slow archiver, and
+ * no server of the old version runs afterwards.
+ */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +15,11 @@ import type { UpgradeJob } from "./upgrade-job.ts";
 
 const WAITING_MAX = 8;
 
-/** Beside the running server. @throws {Error} if writes would pause for long, or if only this host has WAL that the archive lacks. */
+/**
+ * Checks, while the server runs, that archiving has nearly caught up.
+ * @throws {Error} if the backlog would prolong the downtime, or if only this host has WAL that the archive
+ * may lack.
+ */
 export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): Promise<void> {
   const { length } = isPrimary ? (await waitingWal(job)).waiting : [];
   if (length > WAITING_MAX)
@@ -26,7 +33,10 @@ export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): P
     );
 }
 
-/** Of a primary, in their order. `earlier`: those among them that it has from an earlier one. */
+/**
+ * Lists the WAL files that a primary has yet to archive, in order. `earlier` lists the files that this
+ * primary has inherited from an earlier primary.
+ */
 async function waitingWal({ paths, inherited }: UpgradeJob) {
   const walDirectory = join(paths.dataDirectory, "pg_wal");
   const earlier = (await inherited.list()).map(({ wal }) => wal);
@@ -38,10 +48,10 @@ async function waitingWal({ paths, inherited }: UpgradeJob) {
 }
 
 /**
- * Call it for the stopped primary.
+ * Archives the remaining WAL files of the stopped primary.
  *
- * @returns what an operator must know, a sentence each.
- * @throws {Error} if the archive lacks a file, and does not take it.
+ * @returns sentences for the operator.
+ * @throws {Error} if the archive lacks a file, and does not accept it.
  */
 export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
   const { paths, inherited, configuration, clock, signal } = job;
@@ -62,7 +72,8 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
           ? null
           : await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile, signal });
     if (failure === null) inherited.mark({ kind: "mark-wal", wal, as: "archived" });
-    // Many commands refuse a file that an earlier primary has archived.
+    // Many archive commands refuse a file that an earlier primary has already archived, so this failure is
+    // only reported.
     else if (answer !== "absent" && earlier.includes(wal))
       notes.push(`WAL of an earlier primary was not archived: ${failure}`);
     else throw new Error(`the old version's last WAL is not archived: ${failure}`);
@@ -71,7 +82,10 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
   return [...notes, `the old version's last WAL was archived in ${took}`];
 }
 
-/** Wherever it is set. Empty: there is none. */
+/**
+ * Returns the effective `archive_command`, whichever configuration file sets it. The result is empty if there
+ * is no command.
+ */
 async function commandInForce({ installation, configuration, paths, signal }: UpgradeJob): Promise<string> {
   const asked = await runProgram({
     command: [

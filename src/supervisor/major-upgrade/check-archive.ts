@@ -1,4 +1,7 @@
-/** Whether this host can archive the new major's WAL, apart from the old one's. */
+/**
+ * Checks whether this host can archive the WAL of the new major version separately from the WAL of the old
+ * version.
+ */
 
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -15,14 +18,14 @@ import { runProgram } from "../../system/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 
-/** The first file that the new major archives. */
+/** The first file that the new major version archives. */
 const FIRST_HISTORY = "00000002.history";
 
 /**
- * Call it when the empty new data is there.
+ * Checks the new archive. Call it after the empty new data has been created.
  *
- * @param lastArchived a file that the present archive has. Null: none is known.
- * @returns what an operator must know, a sentence each.
+ * @param lastArchived a file that the current archive contains, or null if none is known.
+ * @returns sentences for the operator.
  */
 export async function checkArchive(
   job: UpgradeJob,
@@ -32,7 +35,8 @@ export async function checkArchive(
   const { tool, archiveCommand, restoreCommand, to } = job.request;
   if (tool?.kind === "pgbackrest") await requireKnownMajor(job, tool.program);
   if (archive === "none") return [];
-  // Its stanza takes the new major's files only after the upgrade.
+  // An archive of pgBackRest cannot be tested, because its stanza accepts the new major version's files only
+  // after the upgrade.
   if (
     archiveCommand === undefined ||
     restoreCommand === undefined ||
@@ -60,9 +64,13 @@ export async function checkArchive(
   ];
 }
 
-/** Makes the directory of another major's WAL. @throws {Error} if it has WAL, or its disk may not be mounted. */
+/**
+ * Creates the archive directory for the WAL of another major version.
+ * @throws {Error} if the directory already contains WAL, or if its disk may not be mounted.
+ */
 export async function beginArchive(directory: string): Promise<void> {
-  // Every host does this, so none may mark a directory that could be its mount point.
+  // Every host runs this code, so no host may initialize an empty directory that could be the mount point of
+  // an unmounted disk.
   if (directory === withoutMajor(directory)) requireArchive(directory);
   else await makeInside(directory);
   const foreign = foreignSegmentIn(directory, null);
@@ -70,7 +78,11 @@ export async function beginArchive(directory: string): Promise<void> {
   markArchive(directory);
 }
 
-/** With the rights of the present archive, which is never made: its disk may not be mounted. Other hosts do the same. */
+/**
+ * Creates a subdirectory of the current archive, with that archive's permissions. The current archive itself
+ * is never created, because its disk may not be mounted. Other hosts may create the subdirectory at the same
+ * time.
+ */
 async function makeInside(directory: string): Promise<void> {
   if (!existsSync(directory)) requireArchive(dirname(directory));
   const { mode } = await stat(dirname(directory));
@@ -88,7 +100,11 @@ async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string,
   }
 }
 
-/** The file is named as the note of a backup, which every archive takes, on a timeline that no recovery asks for. */
+/**
+ * Archives a test file with the new `archive_command`, and fetches it with the new `restore_command`. The
+ * file is named like a backup history file, which every archive accepts, and is on a timeline that no
+ * recovery asks for.
+ */
 async function requireArchiving(
   job: UpgradeJob,
   archiveCommand: string,
@@ -114,7 +130,10 @@ async function requireArchiving(
     throw new Error(`the new restore_command does not return ${wal}, which the new archive_command stored`);
 }
 
-/** pgBackRest makes a stanza for the new data, in a repository that goes with that data. No file of the host's is read. */
+/**
+ * Checks that pgBackRest supports the new major version, by creating a stanza for the new data in a temporary
+ * repository inside that data. None of the host's pgBackRest configuration files is read.
+ */
 async function requireKnownMajor({ paths, request, signal }: UpgradeJob, program: string): Promise<void> {
   const { newDirectory } = upgradePlaces(paths);
   const place = join(newDirectory, "pgbackrest-trial");

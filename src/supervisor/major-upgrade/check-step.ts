@@ -1,4 +1,4 @@
-/** The checks of one host, beside its running server. */
+/** The step `check` of a major upgrade: the checks that one host runs while its server keeps running. */
 
 import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,10 @@ import { presentWalOf, removeNewData, standInFor, upgradePlaces, upgradeWalOf } 
 
 const SPARE_BYTES = 200 * 2 ** 20;
 
-/** On the host that runs `pg_upgrade` the empty new data stays, so that `initdb` is no part of the pause. */
+/**
+ * Runs this host's checks. The host that will run `pg_upgrade` keeps the empty new data, so that `initdb`
+ * does not add to the downtime.
+ */
 export async function check(job: UpgradeJob): Promise<StepResult> {
   const { paths, installation, data, request } = job;
   const run = runOf(job);
@@ -57,7 +60,11 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   };
 }
 
-/** In a rehearsal's place, whose servers and files go after a crash, too. Whoever upgrades has let `pg_upgrade` run the code of other roles. */
+/**
+ * Tests the schema in the directory of the trial upgrade, whose servers and files are cleaned up even after a
+ * crash. Code of non-superuser roles may run only in a real upgrade, because the operator has then accepted
+ * that `pg_upgrade` runs that code.
+ */
 function trySchemaOf(job: UpgradeJob): Promise<readonly string[]> {
   const { paths, request, clock } = job;
   const run = runOf(job, [paths.dataDirectory, upgradePlaces(standInFor(paths)).newDirectory]);
@@ -70,7 +77,10 @@ function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }
   if (taken !== undefined) throw new Error(`${taken} exists, and the upgrade needs that name. Move it away`);
 }
 
-/** For the new catalogs and their dump, the WAL that makes them, and those of databases whose home is a tablespace. */
+/**
+ * Checks the free space for the new catalogs and their dump, for the WAL that creates them, and for the
+ * catalogs of the databases whose default tablespace is elsewhere.
+ */
 async function requireRoom(dataDirectory: string, catalogBytes: Survey["catalogBytes"]): Promise<void> {
   const all = [...catalogBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
   const homeOf = (oid: string) => [join(dataDirectory, "pg_tblspc", oid)].find(existsSync) ?? dataDirectory;
@@ -85,7 +95,10 @@ async function requireRoom(dataDirectory: string, catalogBytes: Survey["catalogB
   );
 }
 
-/** `pg_upgrade` looks only for libraries, and needs no control files. */
+/**
+ * Checks that the new major version has each needed extension. `pg_upgrade` checks only for the libraries,
+ * and does not need the extensions' control files.
+ */
 async function requireExtensions(run: UpgradeRun, needed: readonly string[]): Promise<void> {
   const said = await askAlone(run, "made", "SELECT name FROM pg_available_extensions");
   const missing = needed.filter((name) => !said.includes(`name = "${name}"`));

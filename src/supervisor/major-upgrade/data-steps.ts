@@ -1,4 +1,7 @@
-/** The steps that make data of the new major: of the primary's own, and of a standby's own. */
+/**
+ * The steps that create the data of the new major version: `upgrade` from the primary's data, and `relink`
+ * from a standby's data.
+ */
 
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +18,10 @@ import { archiveRest } from "./archive-rest.ts";
 import { newPrograms, requireEnded, runOf, type StepResult, type UpgradeJob } from "./upgrade-job.ts";
 import { presentWalOf, upgradePlaces, upgradeWalOf } from "./upgrade-places.ts";
 
-/** On the primary's host. */
+/**
+ * The step `upgrade`, on the primary's host. It archives the last WAL, runs `pg_upgrade`, and writes the
+ * bundle for the standbys.
+ */
 export async function upgrade(job: UpgradeJob): Promise<StepResult> {
   const run = runOf(job);
   await requireEnded(job);
@@ -26,7 +32,7 @@ export async function upgrade(job: UpgradeJob): Promise<StepResult> {
   return { made, notes: [...doubts, ...notes] };
 }
 
-/** Also of a rehearsal's copy. */
+/** Runs `pg_upgrade`, and writes the bundle. The trial upgrade of a copy uses this function too. */
 export async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: UpgradeRun) {
   const { programs, dataDirectory } = run.made;
   const fromMs = clock.nowMs();
@@ -46,7 +52,10 @@ export async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: Upgrad
   return { made, manifest, notes: outdated.length === 0 ? [] : [note] };
 }
 
-/** On a standby's host. */
+/**
+ * The step `relink`, on a standby's host. It builds the new data from the primary's bundle and from the
+ * standby's own files.
+ */
 export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<StepResult> {
   const { paths, request, signal } = job;
   const { made } = request;
@@ -63,7 +72,8 @@ export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<
     signal,
   });
   const { systemIdentifier, hasChecksums } = await controlOf(newPrograms(job), newDirectory);
-  // The leader has compared them, unless it is of an earlier release, or `pg_checksums` has run since.
+  // The leader has already compared the checksum settings, unless the leader is of an earlier release.
+  // `pg_checksums` may also have run since.
   if (hasChecksums && !old.hasChecksums)
     throw new Error("this standby has no data checksums, but the primary does. Leave it out with --clone");
   const copied = fetched === 0 ? "" : `, and copied ${fetched} that differed from the primary's`;

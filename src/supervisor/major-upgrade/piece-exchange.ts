@@ -4,11 +4,14 @@ import type { PiecePlace } from "../../cluster/major-upgrade/calls.ts";
 const WAIT_MS_MAX = 2_000;
 const POLL_MS = 2;
 
-/** A standby's supervisor reaches no other host, so its member brings it the primary's files, piece by piece. */
+/**
+ * Receives the primary's files on a standby. The standby's supervisor cannot reach other hosts, so its member
+ * fetches the files from the primary, and delivers them piece by piece.
+ */
 export class PieceExchange {
   #wanted: { readonly place: PiecePlace; readonly given: PromiseWithResolvers<Buffer> } | null = null;
 
-  /** A file, or the bundle for an empty path. */
+  /** Yields the pieces of a file of the primary's new data. An empty path reads the bundle. */
   async *read(path: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     for (let offset = 0; ; ) {
       signal.throwIfAborted();
@@ -26,7 +29,10 @@ export class PieceExchange {
     }
   }
 
-  /** One that is not wanted, because another member process has brought it, is dropped. */
+  /**
+   * Delivers a piece. A piece that is not currently requested is dropped, because another member process has
+   * already delivered it.
+   */
   give({ path, offset, data }: PiecePlace & { readonly data: string }): void {
     const wanted = this.#wanted;
     if (wanted?.place.path !== path || wanted.place.offset !== offset) return;
@@ -34,7 +40,10 @@ export class PieceExchange {
     wanted.given.resolve(Buffer.from(data, "base64"));
   }
 
-  /** Null: none is wanted soon. */
+  /**
+   * Returns the position of the next requested piece. Returns null if no piece is requested within
+   * `WAIT_MS_MAX`, or if the step has finished.
+   */
   async next(isWorking: () => boolean, clock: Clock): Promise<PiecePlace | null> {
     const untilMs = clock.nowMs() + WAIT_MS_MAX;
     while (this.#wanted === null && isWorking() && clock.nowMs() < untilMs) await clock.sleep(POLL_MS);

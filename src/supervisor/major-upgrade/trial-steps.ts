@@ -1,4 +1,8 @@
-/** The standbys' step before any session ends, with the code of the real one. Its data is a stand-in that lies on this host's own disks. */
+/**
+ * Tests the standbys' relinking before the downtime, with the same code as the real step. The tests work on
+ * stand-in data on this host's own disks. This file has the quick test that is part of the checks, and the
+ * trial upgrade of a full copy.
+ */
 
 import { readlinkSync, realpathSync } from "node:fs";
 import { cp, mkdir, readdir, rm, symlink } from "node:fs/promises";
@@ -34,8 +38,9 @@ import {
 } from "./upgrade-places.ts";
 
 /**
- * Bundles the empty data of `initdb`, relinks it with one file of each database of the running server, and lets it change places. No server
- * starts on it, so nothing writes into those files.
+ * Writes a bundle of the empty data from `initdb`, relinks it with one file of each database of the running
+ * server, and swaps the result into the stand-in's data directory. No server starts on that data, so nothing
+ * writes into the linked files.
  */
 export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<void> {
   const { paths, signal } = job;
@@ -67,7 +72,10 @@ export async function tryRelink(job: UpgradeJob, control: ControlData): Promise<
   await removeStandIn(paths);
 }
 
-/** A directory in each tablespace, and one file of each database there, with a new name on the disk on which the upgrade would link it. */
+/**
+ * Returns a directory in each tablespace, and a link for one sample file of each database in each tablespace.
+ * The link's new name is on the same disk on which the upgrade would link the file.
+ */
 async function samplesOf(dataDirectory: string): Promise<Pick<Manifest, "directories" | "links">> {
   const major = majorOfData(dataDirectory);
   const homes = linksOf(dataDirectory).flatMap((link) => {
@@ -85,7 +93,10 @@ async function samplesOf(dataDirectory: string): Promise<Pick<Manifest, "directo
   return { directories: homes.map(({ made }) => made), links };
 }
 
-/** The lowest first, which are the least likely to be dropped now. */
+/**
+ * Returns the entries whose names are numbers, lowest first. The lowest numbers are the least likely to be
+ * dropped during the test.
+ */
 async function numberedIn(directory: string): Promise<readonly string[]> {
   const names = (await unlessMissing(readdir(directory))) ?? [];
   return [...Uint32Array.from(names.filter((name) => /^\d+$/.test(name))).sort()].map(String);
@@ -95,7 +106,11 @@ async function* piecesOf(file: string): AsyncGenerator<Buffer> {
   for await (const piece of Bun.file(file).stream()) yield Buffer.from(piece);
 }
 
-/** Upgrades a base backup of this host's server as the primary would, then once more as a standby would, starts that, and removes it. */
+/**
+ * The trial upgrade (`--rehearse`). It takes a base backup of this host's server, upgrades that copy as the
+ * primary would, and upgrades it again as a standby would. It then starts the result as a standby, and
+ * removes it.
+ */
 export async function rehearse(job: UpgradeJob): Promise<StepResult> {
   const { paths, installation, request, clock, signal } = job;
   const standIn = standInFor(paths);
@@ -110,7 +125,7 @@ export async function rehearse(job: UpgradeJob): Promise<StepResult> {
   const { made, notes, manifest } = await upgradeAndBundle(job, run);
   await removeLinkedData(copy, request.to, [newDirectory, newWal]);
   const fromMs = clock.nowMs();
-  // The primary's linked files were those of the copy.
+  // The files that `pg_upgrade` linked were those of the copy, so a file that differs is read from the copy.
   const origins = new Map(manifest.links.map(({ path, from }) => [path, join(copy, from)]));
   await relink({
     oldDirectory: copy,
@@ -148,7 +163,11 @@ async function copyServer(job: UpgradeJob, copy: string): Promise<void> {
   removeStandbySignal(copy);
 }
 
-/** WAL names a new tablespace by its path, which is the running server's. Without a link to it, recovery ends before it writes there. */
+/**
+ * Recovers the copy. The WAL names a new tablespace by its path, which belongs to the running server. So
+ * `pg_tblspc` is made read-only: the recovery cannot create the link, and fails before it writes to that
+ * path.
+ */
 async function recoverCopy(run: UpgradeRun): Promise<void> {
   sealTablespaces(run.old.dataDirectory, true);
   try {
@@ -164,9 +183,11 @@ async function recoverCopy(run: UpgradeRun): Promise<void> {
 }
 
 /**
- * To the disk of the member's WAL, only now that the last checkpoint is all of it: the WAL of a backup that takes hours could fill that disk.
+ * Moves the copy's WAL to the disk of the member's WAL. The move happens only after the recovery, when just
+ * the WAL of the last checkpoint remains, because the WAL of a backup that takes hours could fill that disk.
  *
- * @returns as `presentWalOf`: inside the copy's WAL directory if the member's cannot be renamed.
+ * @returns what `presentWalOf` would return for the copy. That is a directory inside the copy's WAL
+ * directory, if the member's WAL directory cannot be renamed.
  */
 async function moveWalOut({ paths }: UpgradeJob, copy: string): Promise<string | null> {
   const wal = presentWalOf(paths);

@@ -15,7 +15,10 @@ import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 
-/** What each step of an upgrade works with. A step throws an error for people. */
+/**
+ * The request and the supervisor's parts with which each step of an upgrade works. A step that fails throws
+ * an error with a message for the operator.
+ */
 export interface UpgradeJob extends Parts {
   readonly request: SupervisorRequest<"begin-upgrade-step">;
   readonly inherited: InheritedWal;
@@ -25,7 +28,7 @@ export interface UpgradeJob extends Parts {
 
 export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
 
-/** Those of the new major. */
+/** Returns the installation of the new major version. @throws {Error} if that version is not installed. */
 export function newPrograms({ installation, request: { to } }: UpgradeJob): Installation {
   const found = installation.ofMajor(to);
   if (found.ok) return found.value;
@@ -36,7 +39,10 @@ export function newPrograms({ installation, request: { to } }: UpgradeJob): Inst
   );
 }
 
-/** For the member's own data, or for a copy. */
+/**
+ * Returns the inputs of `pg_upgrade` for the member's own data.
+ * @param copy the old and the new directory of a temporary copy, to be used instead.
+ */
 export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
   const { paths, installation, configuration, program } = job;
   const { newDirectory } = upgradePlaces(paths);
@@ -55,7 +61,7 @@ export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: strin
   };
 }
 
-/** The member's running server. */
+/** Returns the connection details of the member's running server. */
 export function serverOf({
   configuration,
   postmaster,
@@ -70,7 +76,10 @@ export function serverOf({
   return { binDirectory, major, socketDirectory, port, signal };
 }
 
-/** The old directory is renamed and removed in the end, with all that the new one would have in there. */
+/**
+ * Checks that no tablespace and no separate WAL directory is inside the data directory. The old data
+ * directory is finally renamed and removed, together with anything that the new data would have inside it.
+ */
 export function requireLinksOutside(dataDirectory: string): void {
   const wal = join(dataDirectory, "pg_wal");
   const places = [
@@ -84,7 +93,10 @@ export function requireLinksOutside(dataDirectory: string): void {
     );
 }
 
-/** The data is stopped at the old primary's shutdown checkpoint. Two servers with that checkpoint have replayed the same WAL. */
+/**
+ * Checks that the data is shut down at the old primary's shutdown checkpoint. Two servers with that
+ * checkpoint have replayed the same WAL.
+ */
 export async function requireEnded({ request, paths, installation, data }: UpgradeJob): Promise<ControlData> {
   data.requireStopped();
   data.requireTrusted("it is not upgraded");
@@ -97,7 +109,8 @@ export async function requireEnded({ request, paths, installation, data }: Upgra
     throw new Error(
       `it did not shut down at the primary's last checkpoint: pg_control says '${state}' at ${formatLsn(checkpointLsn)}`,
     );
-  // A server that was killed after that checkpoint leaves it, and `pg_upgrade` would then try a start without our socket directory.
+  // A server that was killed after that checkpoint leaves `postmaster.pid` behind. `pg_upgrade` would then
+  // try to start the server without guacamole's socket directory.
   rmSync(join(paths.dataDirectory, "postmaster.pid"), { force: true });
   return control;
 }

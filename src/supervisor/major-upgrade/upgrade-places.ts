@@ -1,4 +1,7 @@
-/** Where an upgrade keeps its data on this host, and how that is taken away again. */
+/**
+ * The paths at which an upgrade keeps its data on this host, and the functions that swap in or remove that
+ * data.
+ */
 
 import { chmodSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -17,14 +20,14 @@ import { swapData } from "../swap-data.ts";
 const END_POLL_MS = 10;
 
 export interface UpgradePlaces {
-  /** Beside the data, since hard links do not reach another disk. */
+  /** The new data directory. It is beside the old one, because hard links cannot cross file systems. */
   readonly newDirectory: string;
-  /** Has the old and the new data of a trial or a rehearsal. */
+  /** The directory that holds the old and the new data of the checks' tests, or of a trial upgrade. */
   readonly rehearsalDirectory: string;
   readonly bundleFile: string;
 }
 
-/** It creates nothing. */
+/** Returns the upgrade's paths, and creates nothing. */
 export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): UpgradePlaces {
   return {
     newDirectory: `${dataDirectory}.upgrade`,
@@ -33,21 +36,24 @@ export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): Up
   };
 }
 
-/** The member's paths with the data of a trial or a rehearsal in place of its own. */
+/**
+ * Returns the member's paths, with the data directory replaced by the stand-in that the checks' tests and a
+ * trial upgrade work on.
+ */
 export function standInFor(paths: StatePaths): StatePaths {
   const dataDirectory = join(upgradePlaces(paths).rehearsalDirectory, "old");
   return { ...paths, dataDirectory, asideDirectory: `${dataDirectory}.aside` };
 }
 
-/** The stand-in's directory in each of the member's tablespaces. */
+/** The name of the stand-in data's directory in each of the member's tablespaces. */
 export const IN_TABLESPACE = "guacamole-upgrade-rehearsal";
 
-/** Has the stand-in's WAL directories. */
+/** Returns the directory that holds the WAL directories of the stand-in data. */
 export function rehearsedWalOf(walDirectory: string): string {
   return `${walDirectory}.upgrade-rehearsal`;
 }
 
-/** The new data takes the place of the old. After a crash a second call does the rest. */
+/** Replaces the old data with the new data. After a crash, a second call completes the replacement. */
 export function putInPlace(
   paths: StatePaths,
   walDirectory: string | null,
@@ -64,24 +70,30 @@ export function putInPlace(
   if (existsSync(keepOldAt)) moveEntries(keepOldAt, dataDirectory);
 }
 
-/** The separate WAL directory of the present data. Null: it has none. @throws {Error} if its disk is not there. */
+/**
+ * Returns the separate WAL directory of the current data, or null if `pg_wal` is inside the data directory.
+ * @throws {Error} if the WAL's disk is missing.
+ */
 export function presentWalOf({ dataDirectory }: StatePaths): string | null {
   const wal = separateWalOf(dataDirectory);
   if (!wal.ok) throw new Error(wal.error);
   return wal.value;
 }
 
-/** Where the new data has its WAL until it takes the place of this directory. */
+/** Returns the directory in which the new data keeps its WAL until it replaces `walDirectory`. */
 export function upgradeWalOf(walDirectory: string): string {
   return `${walDirectory}.upgrade`;
 }
 
-/** Resolves when none is left. */
+/** Kills the servers that run in these directories, and resolves when none remains. */
 export async function endServersIn(directories: readonly string[], clock: Clock): Promise<void> {
   while (killServersIn(directories)) await clock.sleep(END_POLL_MS);
 }
 
-/** `pg_upgrade --link` renames the old control file. Until a new server has started, the old data is sound all the same. */
+/**
+ * Renames `pg_control` to `pg_control.old`, or back. `pg_upgrade --link` renames the old control file in this
+ * way, although the old data remains usable until a server has started on the new data.
+ */
 export function setControlAside(dataDirectory: string, isAside: boolean): void {
   const file = join(dataDirectory, "global", "pg_control");
   const [from, to] = isAside ? [file, `${file}.old`] : [`${file}.old`, file];
@@ -89,8 +101,9 @@ export function setControlAside(dataDirectory: string, isAside: boolean): void {
 }
 
 /**
- * Of stopped data that a rollback goes back to. Consumers have got further under the newer major: with these slots they would keep the commits
- * that are lost, and pass over the next ones without a word.
+ * Removes all replication slots from the stopped data to which a rollback returns. The consumers have
+ * advanced further under the newer major version. With these slots they would keep the commits that the
+ * rollback loses, and silently skip the next commits.
  */
 export function removeSlots(dataDirectory: string): void {
   const slots = join(dataDirectory, "pg_replslot");
@@ -98,13 +111,20 @@ export function removeSlots(dataDirectory: string): void {
   syncDirectory(slots);
 }
 
-/** While it is sealed, no link to a tablespace can be made in that data directory, or removed. */
+/**
+ * Makes `pg_tblspc` read-only, or writable again. While it is read-only, no link to a tablespace can be
+ * created or removed in that data directory.
+ */
 export function sealTablespaces(dataDirectory: string, isSealed: boolean): void {
   const links = join(dataDirectory, "pg_tblspc");
   if (existsSync(links)) chmodSync(links, isSealed ? 0o500 : 0o700);
 }
 
-/** @param linkedMajor its parts of the tablespaces go, too. Null: the upgrade has made none. */
+/**
+ * Removes the new data and the upgrade's temporary files.
+ * @param linkedMajor the major version whose directories in the tablespaces are removed too. Null if the
+ * upgrade has created no such directories.
+ */
 export async function removeNewData(paths: StatePaths, linkedMajor: number | null): Promise<void> {
   await removeLinkedData(paths.dataDirectory, linkedMajor, [
     besideWal(paths, upgradeWalOf),
@@ -114,7 +134,9 @@ export async function removeNewData(paths: StatePaths, linkedMajor: number | nul
   removeConfigurations(paths.stateDirectory);
 }
 
-/** These directories, and the parts of a newer major in the old data's tablespaces. */
+/**
+ * Removes the given directories, and the directories of a newer major version in the old data's tablespaces.
+ */
 export async function removeLinkedData(
   oldDirectory: string,
   linkedMajor: number | null,
@@ -128,14 +150,14 @@ export async function removeLinkedData(
   ]);
 }
 
-/** All of a trial or a rehearsal, on each disk. */
+/** Removes all files of the checks' tests or of a trial upgrade, on every disk. */
 export async function removeStandIn(paths: StatePaths): Promise<void> {
   const { rehearsalDirectory, bundleFile } = upgradePlaces(paths);
   const { dataDirectory: copy } = standInFor(paths);
   sealTablespaces(copy, false);
   await removeAll([
     ...tablespacesOf(paths.dataDirectory).map((place) => join(place, IN_TABLESPACE)),
-    // Also in a tablespace that was dropped since.
+    // The copy may also have a directory in a tablespace that the member's server has dropped since.
     ...tablespacesOf(copy).filter((place) => basename(place) === IN_TABLESPACE),
     besideWal(paths, rehearsedWalOf),
     rehearsalDirectory,
@@ -143,7 +165,10 @@ export async function removeStandIn(paths: StatePaths): Promise<void> {
   ]);
 }
 
-/** Null: the WAL is inside the data directory, or its disk is not there. */
+/**
+ * Returns the path that `nameOf` derives from the separate WAL directory. Returns null if the WAL is inside
+ * the data directory, or if its disk is missing.
+ */
 function besideWal({ dataDirectory }: StatePaths, nameOf: (walDirectory: string) => string): string | null {
   const wal = separateWalOf(dataDirectory);
   return wal.ok && wal.value !== null ? nameOf(wal.value) : null;

@@ -1,6 +1,9 @@
 /**
- * This host's part in a major upgrade: one step at a time, with a record on the disk. The new data is made beside the old, and shares its
- * files. So from the step `upgrade` or `relink` on no server starts here, until the member says which of the two is the cluster's.
+ * Runs this host's steps of a major upgrade, one at a time, and keeps a record of the current step on disk.
+ *
+ * The new data is created beside the old data, and shares its files through hard links. A server that started
+ * on one of them would corrupt the other. So from the step `upgrade` or `relink` on, no server starts on this
+ * host until the member says which of the two is the cluster's data.
  */
 
 import { randomUUID } from "node:crypto";
@@ -41,21 +44,25 @@ import {
   upgradePlaces,
 } from "./upgrade-places.ts";
 
-/** From this major on `pg_upgrade` brings most statistics along. */
+/** From this major version on, `pg_upgrade` preserves most planner statistics. */
 const KEEPS_STATISTICS_FROM = 18;
 const JOBS_MAX = 4;
 
 export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
-  /** A step has ended. */
+  /** Called when a step has finished or failed. */
   readonly onNews: () => void;
 }
 
+/** The record of the current step, which is stored on this host's disk. */
 interface Kept {
   readonly report: UpgradeReport;
   readonly to: number;
-  /** The old data's control file when the step ended. Any server that is started there changes it. */
+  /**
+   * The hash of the old data's control file at the end of the step. Any server that is started on the old
+   * data changes that file.
+   */
   readonly controlHash?: string;
-  /** The directories are changing places. */
+  /** Set while the new data directory is replacing the old one. */
   readonly switching?: {
     readonly epoch: Epoch;
     readonly dataId: string;
@@ -63,7 +70,10 @@ interface Kept {
   };
 }
 
-/** Heartbeats share the connection between members. */
+/**
+ * The size of one piece of a file that is sent to a standby. It is small, because heartbeats share the
+ * connection between the members.
+ */
 const PIECE_BYTES = 512 * 1024;
 
 export class Upgrading {
@@ -83,7 +93,10 @@ export class Upgrading {
     return this.#job.stored?.report ?? null;
   }
 
-  /** While `pg_upgrade` works on the data: what that was before. */
+  /**
+   * While `pg_upgrade` works on the data, the state that the data directory had before. Null at all other
+   * times.
+   */
   get lent(): DataDirectory | null {
     return this.#lent;
   }
@@ -92,10 +105,10 @@ export class Upgrading {
     const kept = this.#job.stored;
     if (kept?.switching !== undefined) this.#putInPlace(kept.switching);
     if (kept?.report.state !== "working") return;
-    // A killed process holds its files for a moment, and must not be taken for this member's server.
+    // A killed process holds its files for a moment, and must not be mistaken for this member's server.
     while (killServersIn(this.#workedOn(kept.report))) Bun.sleepSync(1);
     if (kept.report.step === "upgrade") setControlAside(this.#parts.paths.dataDirectory, false);
-    // Statistics are simply made again.
+    // An interrupted `complete` step is forgotten, so that the statistics are gathered again.
     if (kept.report.step === "complete") this.#job.save(null);
     else
       this.#job.saveResult({
@@ -104,13 +117,15 @@ export class Upgrading {
       });
   }
 
-  /** @throws {RequestRefused} while the old data must stay as it is. */
+  /** @throws {RequestRefused} while the upgrade needs the old data to stay unchanged. */
   requireFree(): void {
     if (holdsData(this.report))
       throw unavailable("the data is locked until the major version upgrade is committed or undone");
   }
 
-  /** Returns at once. A step that was begun is not begun again. */
+  /**
+   * Starts a step, and returns without waiting for it. A step that was already started is not started again.
+   */
   async begin(request: SupervisorRequest<"begin-upgrade-step">): Promise<void> {
     const { operationId, epoch, step, to } = request;
     const { data, fencing, postmaster } = this.#parts;
@@ -152,7 +167,8 @@ export class Upgrading {
       const linked = holdsData(begun) ? { controlHash: this.#controlHash() } : {};
       if (this.report === begun) this.#job.save({ report: result, to: job.request.to, ...linked });
     } catch (error) {
-      // As on a full disk. The record there still says that it works, which the next supervisor takes for a failure too.
+      // The result could not be saved, for example on a full disk. The record on disk still says `working`,
+      // which the next supervisor also treats as a failure.
       result = { ...begun, state: "failed", problem: result.problem ?? messageOf(error) };
       if (this.report === begun) this.#job.stored = { report: result, to: job.request.to };
     }
@@ -182,7 +198,7 @@ export class Upgrading {
     }
   }
 
-  /** The data directories in which this step starts servers. */
+  /** Returns the data directories in which this step starts servers. */
   #workedOn({ step }: UpgradeReport): readonly string[] {
     const own = step === "upgrade" ? [this.#parts.paths.dataDirectory] : [];
     const { newDirectory, rehearsalDirectory } = this.#places;
@@ -190,14 +206,17 @@ export class Upgrading {
     return [...own, newDirectory, ...rehearsed.map((name) => join(rehearsalDirectory, name))];
   }
 
-  /** On a standby's host. @returns the next piece that it wants. */
+  /**
+   * Receives a piece of the primary's data on a standby's host.
+   * @returns the position of the next piece that the step needs.
+   */
   takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePlace | null> {
     const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
     if (piece !== undefined && isWorking()) this.#pieces.give(piece);
     return this.#pieces.next(isWorking, this.#parts.clock);
   }
 
-  /** On the primary's host. @returns base64. */
+  /** Reads a piece of the upgraded data on the primary's host. @returns the piece in base64. */
   async readPiece({ operationId, path, offset }: SupervisorRequest<"read-upgraded">): Promise<string> {
     const { report } = this;
     if (report?.operationId !== operationId || report.step !== "upgrade" || report.state !== "done")
@@ -210,7 +229,11 @@ export class Upgrading {
     ).toString("base64");
   }
 
-  /** The old data stays the member's. Only a server that waits for it waits for the removal. */
+  /**
+   * Removes the new data, so that the old data remains the member's data. If the step has locked the old
+   * data, the call waits for the removal, because a server is waiting to start. Otherwise the removal runs in
+   * the background.
+   */
   async discard({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
     const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
@@ -230,7 +253,10 @@ export class Upgrading {
     });
   }
 
-  /** The new data is the cluster's, and begins in this epoch. */
+  /**
+   * Switches to the new data, which has become the cluster's data. The request names the first epoch of the
+   * new data.
+   */
   async switch({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
     const { data, paths, log } = this.#parts;
     const kept = this.#job.stored;
@@ -249,7 +275,8 @@ export class Upgrading {
       }
       requireMovable(paths.dataDirectory);
       removeLent(newDirectory);
-      // The old major's programs may be gone by now, as with a newer image, and none of them is needed.
+      // The old major version's binaries may be gone by now, as in a newer container image, so this code
+      // needs none of them.
       const old = data.contents();
       const marker = old.kind === "foreign" && old.isOfOtherMajor ? readMarker(paths.dataDirectory) : null;
       markDataDirectory(newDirectory, marker?.clusterId ?? data.requireOurs("replace"));
@@ -259,14 +286,15 @@ export class Upgrading {
     this.#putInPlace(switching);
   }
 
-  /** After a crash it continues where it stopped. */
+  /** Replaces the old data with the new data. After a crash, the replacement continues where it stopped. */
   #putInPlace({ epoch, dataId, walDirectory }: NonNullable<Kept["switching"]>): void {
     const { paths, data, fencing, installation, inherited, log } = this.#parts;
     const { dataDirectory } = paths;
     const { bundleFile } = this.#places;
     const beforeOldLeaves = () => {
       inherited.forget();
-      // Its files are about to be written by another major.
+      // Without its control file no server can start on the old data, whose files another major version is
+      // about to write.
       setControlAside(dataDirectory, true);
     };
     putInPlace(paths, walDirectory, beforeOldLeaves);
@@ -291,9 +319,12 @@ export class Upgrading {
   }
 }
 
-// What is left to do on the first primary of another major.
+// The step `complete`, which is the remaining work on the first primary of another major version.
 
-/** pgBackRest's stanza is left to `StanzaLoop`, which also serves a site that follows. */
+/**
+ * Gathers planner statistics after an upgrade. pgBackRest's stanza is upgraded by `StanzaLoop` instead, which
+ * also runs in a standby cluster.
+ */
 async function complete(job: UpgradeJob): Promise<StepResult> {
   if (job.request.isRollback === true) return { notes: [] };
   const problem = await analyze(job);
@@ -301,7 +332,7 @@ async function complete(job: UpgradeJob): Promise<StepResult> {
   return { notes: ["Its tables are analyzed"] };
 }
 
-/** @returns the problem. */
+/** Analyzes all tables. @returns a description of the problem, or null on success. */
 async function analyze(job: UpgradeJob): Promise<string | null> {
   const server = serverOf(job);
   const command = [

@@ -1,7 +1,9 @@
 /**
- * One typo in the data directory's `postgresql.conf`, or in a file that it includes, makes PostgreSQL ignore every reload and refuse every
- * start, and a failover consists of these. So the last text that PostgreSQL accepted is kept, and stands in until the file is repaired.
- * Nobody's file is changed.
+ * Protects against errors in the base file, which is the data directory's own `postgresql.conf`.
+ *
+ * One typo in that file, or in a file that it includes, makes PostgreSQL ignore every reload and refuse every
+ * start, and a failover depends on both. So the supervisor keeps a copy of the last text that PostgreSQL
+ * accepted, and includes the copy instead until the file is repaired. The user's files are never changed.
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -18,14 +20,17 @@ import type { StatePaths } from "../state-directory.ts";
 export interface BaseFileOptions {
   readonly paths: Pick<StatePaths, "dataDirectory" | "stateDirectory" | "acceptedBaseFile">;
   readonly binDirectory: () => string;
-  /** `standIn` has changed. */
+  /** Called when `standIn` has changed. */
   readonly onChange: () => void;
   readonly log: Log;
 }
 
 export class BaseFile {
   readonly #options: BaseFileOptions;
-  /** Null: PostgreSQL accepts the file, or was not asked yet. */
+  /**
+   * The text that PostgreSQL has rejected, its reason, and whether an accepted copy exists. Null if
+   * PostgreSQL accepts the base file, or has not been asked yet.
+   */
   #rejected: { readonly text: string; readonly why: string; readonly hasCopy: boolean } | null = null;
   #isChangeOwed = false;
   #running: Promise<void> = Promise.resolve();
@@ -36,12 +41,15 @@ export class BaseFile {
     this.#options = options;
   }
 
-  /** The file to include in its place. Null: none. */
+  /**
+   * The accepted copy to include instead of the base file. Null if the base file is not rejected, or if there
+   * is no copy.
+   */
   get standIn(): string | null {
     return this.#rejected?.hasCopy === true ? this.#options.paths.acceptedBaseFile : null;
   }
 
-  /** As `configProblem` in `MemberStatus`. */
+  /** The text for `configProblem` in `MemberStatus`, or null if the base file is not rejected. */
   get problem(): string | null {
     if (this.#rejected === null) return null;
     const { why, hasCopy } = this.#rejected;
@@ -51,12 +59,18 @@ export class BaseFile {
     return `PostgreSQL rejects its postgresql.conf: ${why}. ${result}`;
   }
 
-  /** Nothing tells of the repair of an included file, so a rejected text is read again and again. */
+  /**
+   * Whether `check` must be called again. The repair of an included file is not noticed in any other way, so
+   * a rejected configuration is read repeatedly.
+   */
   get needsLook(): boolean {
     return this.#rejected !== null || this.#isChangeOwed;
   }
 
-  /** Reads the files, and asks PostgreSQL only about a new text. Never rejects; a disk that hangs holds up only these checks. */
+  /**
+   * Reads the base file with its includes, and lets PostgreSQL validate the text if it has changed. The
+   * promise never rejects, and a stalled disk blocks only these checks.
+   */
   check(): Promise<void> {
     this.#next ??= this.#running.then(() => {
       this.#next = null;
@@ -84,14 +98,17 @@ export class BaseFile {
       return;
     }
     const why = await this.#whyRejected(file);
-    // The answer may be about another text.
+    // If the files changed while PostgreSQL read them, its answer may be about a different text.
     if (text !== (await unlessMissing(readFlatConfig(file)))) return this.#judge();
     this.#rejected = why === null ? null : { text, why, hasCopy: existsSync(paths.acceptedBaseFile) };
     if (why === null) writeDurably(paths.acceptedBaseFile, (write) => write(Buffer.from(text, "latin1")));
     else log.warn("supervisor.config.rejected", { why });
   }
 
-  /** Null: it accepts the file. Another data directory keeps `postgresql.auto.conf` out, for which nothing can stand in. */
+  /**
+   * Returns why PostgreSQL rejects the file, or null if it accepts the file. The check uses another data
+   * directory in order to exclude `postgresql.auto.conf`, for which there is no fallback copy.
+   */
   async #whyRejected(file: string): Promise<string | null> {
     const { paths, binDirectory } = this.#options;
     const settings = [`config_file=${file}`, `data_directory=${paths.stateDirectory}`, "lc_messages=C"];

@@ -1,6 +1,10 @@
 /**
- * The file that raises `wal_keep_size` for other members, and the room that there is for their WAL. The file is no part of the settings and
- * their hash, so no step of a failover depends on it. Everything here is asynchronous: a pledge must not wait for it.
+ * Raises `wal_keep_size` while other members need more WAL, and measures the disk space that is available for
+ * that WAL.
+ *
+ * The raised value is in a separate file that is not part of the managed settings or their hash, so no step
+ * of a failover depends on it. All file access in this module is asynchronous, because a pledge must not wait
+ * for it.
  */
 import { open, readdir, readFile, rename, rm, stat, statfs, truncate } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,11 +17,14 @@ import type { Parts } from "../parts.ts";
 const SEGMENT = /^[0-9A-F]{24}$/;
 const COMMENT = "# Written by guacamole while another member needs more WAL than is configured.";
 
-/** One listing, and no look at each file: there may be tens of thousands. */
+/**
+ * Returns the size of the WAL, and the free space on its file system. The size is computed from the number of
+ * segments, without a `stat` of each file, because there may be tens of thousands.
+ */
 export async function walRoomOf(dataDirectory: string): Promise<WalRoom> {
   const directory = join(dataDirectory, "pg_wal");
   const segments = (await readdir(directory)).filter((name) => SEGMENT.test(name)).sort();
-  // The oldest may be removed at any moment.
+  // The size is read from the newest segment, because the oldest may be removed at any moment.
   const newest = segments.at(-1);
   const segmentBytes = newest === undefined ? 0 : (await stat(join(directory, newest))).size;
   const { bsize, blocks, bfree, bavail } = await statfs(directory, { bigint: true });
@@ -30,7 +37,11 @@ export async function walRoomOf(dataDirectory: string): Promise<WalRoom> {
   };
 }
 
-/** @param megabytes null: as configured. That needs no room on the disk. */
+/**
+ * Raises `wal_keep_size`, and reloads PostgreSQL.
+ * @param megabytes the raised value, or null to return to the configured value, which works even on a full
+ * disk.
+ */
 export async function keepWal({ paths, postmaster }: Parts, megabytes: number | null): Promise<void> {
   const file = paths.keptWalFile;
   if (megabytes === null) await truncate(file);
@@ -42,7 +53,11 @@ export async function keepWal({ paths, postmaster }: Parts, megabytes: number | 
   postmaster.reload();
 }
 
-/** ALTER SYSTEM's own line stays, and its next SET or RESET of `wal_keep_size` removes both. Latin-1 keeps each byte as it is. */
+/**
+ * Raises a `wal_keep_size` that ALTER SYSTEM has set, by appending a line to `postgresql.auto.conf`. With
+ * null, that line is removed. The line of ALTER SYSTEM stays, and the next ALTER SYSTEM SET or RESET of
+ * `wal_keep_size` removes both lines. The file is read as Latin-1, which preserves every byte.
+ */
 export async function raiseAltered(file: string, megabytes: number | null): Promise<void> {
   await using present = await unlessMissing(open(file, "r+"));
   if (present === null) return;
@@ -51,7 +66,8 @@ export async function raiseAltered(file: string, megabytes: number | null): Prom
   if (megabytes !== null && ownedSettingsIn(others, new Set(["wal_keep_size"])).length > 0) {
     const line = `wal_keep_size = '${RAISED_SIGN}${megabytes}MB' ${COMMENT}\n`;
     await writeNext(file, `${others.trimEnd()}\n${line}`, (await present.stat()).mode & 0o777);
-    // An ALTER SYSTEM that came meanwhile must not be undone. The member asks again.
+    // A concurrent ALTER SYSTEM must not be undone. If the file has changed, it is left alone, and the member
+    // repeats its request.
     if ((await readFile(file, "latin1")) === text) await rename(`${file}.next`, file);
     else await rm(`${file}.next`);
     return;
@@ -66,6 +82,7 @@ async function writeNext(file: string, text: string, mode: number): Promise<void
   await using next = await open(`${file}.next`, "w", mode);
   await next.chmod(mode);
   await next.writeFile(text, "latin1");
-  // With half a line after a power cut PostgreSQL would not start.
+  // The file is synced before it is renamed, because PostgreSQL would not start with half a line after a
+  // power cut.
   await next.sync();
 }

@@ -1,4 +1,7 @@
-/** The resources of this machine or container. They are only for suggestions and caches, so unreadable ones are left out or replaced. */
+/**
+ * Reads the resources of this machine or container. They are used only for parameter suggestions and for
+ * caches, so a value that cannot be read is omitted or replaced by a fallback.
+ */
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { availableParallelism, freemem, totalmem } from "node:os";
 import { dirname, join } from "node:path";
@@ -6,15 +9,18 @@ import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { hostTime } from "../process/host-time.ts";
 
 export interface MachinePlaces {
-  /** `/sys`. */
+  /** The mount point of sysfs, normally `/sys`. */
   readonly sys: string;
-  /** `/proc/self/cgroup`. */
+  /** The file that lists this process's control groups, normally `/proc/self/cgroup`. */
   readonly cgroupFile: string;
 }
 
 const HERE: MachinePlaces = { sys: "/sys", cgroupFile: "/proc/self/cgroup" };
 
-/** It never throws for unknown values. For a missing directory the nearest existing parent counts. */
+/**
+ * Returns the memory, cores and disk that PostgreSQL can use. An unknown value never makes it throw. If
+ * `dataDirectory` does not exist, the disk of its nearest existing parent is reported.
+ */
 export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE): MachineFacts {
   const limit = memoryLimit(places);
   const standing = nearestExisting(dataDirectory);
@@ -22,7 +28,8 @@ export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE
   return {
     memoryBytes: limit?.bytes ?? totalmem(),
     isMemoryLimited: limit !== null,
-    // A control group has the same inode in every container, whatever its path is there.
+    // The control group is identified by its inode, which is the same in every container, whereas its path
+    // differs.
     memoryId: `${hostTime().bootId}/${limit === null ? "" : statSync(dirname(limit.file)).ino}`,
     cores: Math.max(
       1,
@@ -33,12 +40,15 @@ export function machineFacts(dataDirectory: string, places: MachinePlaces = HERE
   };
 }
 
-/** The path itself, or its nearest existing parent. */
+/** Returns `path` if it exists, and otherwise its nearest existing parent. */
 export function nearestExisting(path: string): string {
   return existsSync(path) || path === dirname(path) ? path : nearestExisting(dirname(path));
 }
 
-/** The memory that the kernel's cache of files has or could get: what is free or cached, on the host and under the smallest limit. */
+/**
+ * Returns the bytes of memory that the kernel's page cache has or could get: the free and cached memory of
+ * the host, or that within the smallest control group limit if it is less.
+ */
 export function cacheRoom(places: MachinePlaces = HERE): number {
   const availableKb = /^MemAvailable: +(\d+)/m.exec(read("/proc/meminfo") ?? "")?.[1];
   const hostBytes = availableKb === undefined ? freemem() : 1_024 * Number(availableKb);
@@ -52,7 +62,10 @@ export function cacheRoom(places: MachinePlaces = HERE): number {
   return Math.min(hostBytes, limit.bytes - usedBytes + cachedBytes);
 }
 
-/** The smallest limit of this control group and its parents. Null: none is below the host's memory. */
+/**
+ * Returns the smallest memory limit of this process's control group and its parents, or null if no limit is
+ * below the host's memory.
+ */
 function memoryLimit({ sys, cgroupFile }: MachinePlaces): { file: string; bytes: number } | null {
   const { unified, memory } = cgroupsIn(cgroupFile);
   const files = [
@@ -65,7 +78,9 @@ function memoryLimit({ sys, cgroupFile }: MachinePlaces): { file: string; bytes:
   return limits.sort((a, b) => a.bytes - b.bytes)[0] ?? null;
 }
 
-/** Cores that can be used at once. Null: all. */
+/**
+ * Returns the CPU quota of this process's control groups (cgroup v2) in cores, or null if there is no quota.
+ */
 function coreLimit({ sys, cgroupFile }: MachinePlaces): number | null {
   const { unified } = cgroupsIn(cgroupFile);
   const quotas = upwards(unified)
@@ -91,13 +106,19 @@ function cgroupsIn(file: string): { readonly unified: string | null; readonly me
   };
 }
 
-/** A control group's path and its parents, up to the root, where a container finds its own. */
+/**
+ * Returns a control group's path and those of its parents. The list includes the root, where a container sees
+ * its own control group.
+ */
 function upwards(path: string | null): readonly string[] {
   if (path === null) return [];
   return path === "/" || path === "." ? ["/"] : [path, ...upwards(dirname(path))];
 }
 
-/** For a partition, the disk has this information. */
+/**
+ * Returns whether a block device is an SSD or a rotating disk. For a partition, sysfs has that information in
+ * the directory of the parent disk.
+ */
 function diskKind(device: number, sys: string): MachineFacts["disk"] {
   const major = ((device >> 8) & 0xfff) | 0;
   const minor = (device & 0xff) | ((device >> 12) & 0xfff00);

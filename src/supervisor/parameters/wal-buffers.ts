@@ -1,6 +1,8 @@
 /**
- * PostgreSQL gives WAL a 32nd of `shared_buffers`, but at most one segment, and guacamole's segments are small. A file among the defaults
- * has the value for segments of 16 MB. It changes only while no server runs, so no restart is ever pending for it.
+ * Chooses the default of `wal_buffers`. PostgreSQL uses 1/32 of `shared_buffers`, but at most one WAL
+ * segment, and guacamole's segments are small. So a file that is included among guacamole's defaults sets the
+ * value that PostgreSQL would choose with segments of 16 MB. The file changes only while no server runs, so
+ * it never causes a pending restart.
  */
 import { readFileSync } from "node:fs";
 import { writeDurably } from "../../disk/durable-file.ts";
@@ -10,18 +12,25 @@ import type { Parts } from "../parts.ts";
 const BLOCK_BYTES = 8 * 1024;
 const BLOCKS_MAX = (16 * 1024 * 1024) / BLOCK_BYTES;
 
-/** The file's text. It is empty where PostgreSQL's own choice is as large. */
+/**
+ * Returns the text of the file that sets `wal_buffers`. The text is empty if PostgreSQL's own choice is just
+ * as large.
+ */
 export function renderWalBuffers(sharedBlocks: number, segmentBytes: number): string {
   const blocks = Math.min(BLOCKS_MAX, Math.floor(sharedBlocks / 32));
   return blocks * BLOCK_BYTES > segmentBytes ? `wal_buffers = ${blocks}\n` : "";
 }
 
-/** Never rejects: PostgreSQL starts with the former value too. @param command is about to start PostgreSQL. */
+/**
+ * Updates the file that sets `wal_buffers` before a start. It never rejects, because PostgreSQL also starts
+ * with the previous value.
+ * @param command the command line that is about to start PostgreSQL.
+ */
 export async function sizeWalBuffers({ data, paths, log }: Parts, command: readonly string[]): Promise<void> {
   try {
     const control = await data.readControl();
     const asked = await askProgram([...command, "-C", "shared_buffers"]);
-    // If the files cannot be read, the start itself reports it.
+    // If PostgreSQL's files cannot be read, the start itself reports the error.
     if (control === null || !asked.ok) return;
     const text = renderWalBuffers(Number(asked.value.stdout), control.walSegmentBytes);
     if (text !== readFileSync(paths.walBuffersFile, "utf8")) writeDurably(paths.walBuffersFile, text);

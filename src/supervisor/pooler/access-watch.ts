@@ -1,4 +1,7 @@
-/** Follows what becomes of the roles that use the pooler: whom it turns away, and whose clients cannot go on after a change of the password. */
+/**
+ * Tracks the roles that use the pooler: which of them the pooler refuses, and which clients must be
+ * disconnected after a change of their password.
+ */
 import type { Pool } from "../../cluster/pooler/pooler.ts";
 import { PASSWORD_CHANGED, TURNED_AWAY_MS, type TurnedAway } from "../../cluster/pooler/refusals.ts";
 import type { Logins } from "./login-watch.ts";
@@ -8,47 +11,63 @@ export interface PooledClient {
   readonly id: string;
   readonly role: string;
   readonly database: string;
-  /** It has a server connection: it is in a transaction, or in a session. */
+  /**
+   * Whether the client has a server connection, that is, whether it is in a transaction or has a pooled
+   * session.
+   */
   readonly isLinked: boolean;
 }
 
 /**
- * PgBouncer logs in to servers with the keys of the pool's last client, so after a change of the password it opens no connection until a
- * client has come with the new one. That saves all others, and is waited for so long, if the pool has a server connection meanwhile.
+ * How long a pool that still has a server connection waits for a client with the new password, before its old
+ * clients are disconnected. PgBouncer logs in to servers with the SCRAM keys of the pool's last client. So
+ * after a change of the password the pool can open no connection until a client has logged in with the new
+ * one, which also rescues all other clients.
  */
 const GRACE_MS = 5_000;
 const REPORTED_MAX = 20;
 
-/** The clients that a pool had when their password was seen to change. */
+/** The clients that a pool had when a change of their password was detected. */
 interface Outdated {
   readonly ids: ReadonlySet<string>;
   readonly sinceMs: number;
 }
 
 export class AccessWatch {
-  /** Of the roles that had clients at the last look. */
+  /** The password hash of each role that had clients at the last check. */
   #passwords = new Map<string, string>();
-  /** By `keyOf`. */
+  /** The clients with an outdated password in each pool, by `keyOf`. */
   #outdated = new Map<string, Outdated>();
+  /** The roles whose password has changed since the last call of `clientsToEnd`. */
   readonly #changed = new Set<string>();
+  /**
+   * The roles that are reported as refused, with the reason and the time of their last client or login
+   * attempt.
+   */
   readonly #turnedAway = new Map<string, { readonly why: string; readonly atMs: number }>();
 
   get turnedAway(): readonly TurnedAway[] {
     return [...this.#turnedAway].map(([role, { why }]) => ({ role, why }));
   }
 
-  /** Then `clientsToEnd` has work. */
+  /** Whether `clientsToEnd` has work to do. */
   get isWatchingClients(): boolean {
     return this.#changed.size + this.#outdated.size > 0;
   }
 
-  /** @param logins of the roles that are `connected`, have `tried`, or are in `turnedAway`. */
+  /**
+   * Records changed passwords, and updates the list of refused roles.
+   *
+   * @param logins the primary's answer for the roles that are in `connected`, `tried` or `turnedAway`.
+   * @param connected the roles that have clients.
+   * @param tried the roles that have had a failed login.
+   */
   note(logins: Logins, connected: readonly string[], tried: readonly string[], nowMs: number): void {
     const before = this.#passwords;
     this.#passwords = new Map(connected.map((role) => [role, logins.get(role)?.password ?? ""]));
     for (const [role, password] of this.#passwords) {
       const was = before.get(role) ?? password;
-      // Of a role that is refused only the beginning is known.
+      // Prefixes are compared, because only the start of a refused role's hash is known.
       if (!was.startsWith(password) && !password.startsWith(was)) this.#changed.add(role);
     }
     for (const [role, { refusal }] of logins) {
@@ -63,7 +82,10 @@ export class AccessWatch {
     }
   }
 
-  /** The ids of the clients whose next transaction may find no server connection. No transaction and no session is cut. */
+  /**
+   * Returns the ids of the clients whose next transaction may find no server connection. No client is chosen
+   * while it is in a transaction or has a pooled session.
+   */
   clientsToEnd(clients: readonly PooledClient[], pools: readonly Pool[], nowMs: number): readonly string[] {
     const served = new Set(pools.filter((pool) => pool.activeServers + pool.idleServers > 0).map(keyOf));
     const before = this.#outdated;

@@ -1,4 +1,7 @@
-/** Keeps PgBouncer's pools to the primary within the budget of connections. It looks with each step, and more often while a pool may have to grow or shrink. */
+/**
+ * Keeps PgBouncer's pools to the primary within the connection budget that all poolers share. It checks the
+ * pools at each step of `PoolerSteering`, and more often while a pool may have to grow or shrink.
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -28,33 +31,47 @@ export interface BudgetOptions {
   readonly process: StartedProcess;
   readonly socketPath: string;
   readonly console: PoolerConsole;
-  /** Those that PgBouncer has read. Null: not known. */
+  /** Returns the settings that PgBouncer has loaded, or null if they are not known. */
   readonly settings: () => PoolerSettings | null;
-  /** It is not paused, and no pause is wanted. */
+  /** Returns true if PgBouncer is not paused and no pause is requested. */
   readonly isServing: () => boolean;
-  /** The names that lead to the standby. */
+  /** Returns the database names that are routed to the standby. */
   readonly readers: () => ReadonlyMap<string, string>;
-  /** Changes when the primary has more or fewer processes. */
+  /** Returns a value that changes when the number of the primary's processes changes. */
   readonly primarySign: () => string;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** Between looks: just after a pool was let grow, while the pools could outgrow the budget, and while one is near its size. */
+/**
+ * The interval between checks: just after a pool was allowed to grow (`growing`), while the pools could
+ * outgrow the budget (`tight`), and while a pool is near its size (`near`).
+ */
 const LOOK_MS = { growing: 10, tight: 50, near: 200 };
-/** An application that opens its sessions one by one finds the quick looks still going on. */
+/**
+ * How long the fastest checks continue after a pool has grown, so that they also serve an application that
+ * opens its sessions one by one.
+ */
 const GROWING_MS = 500;
-/** After that, the look goes on with the count before. */
+/**
+ * How long a check waits for a new count of the primary's connections. After that it uses the previous count.
+ */
 const COUNT_MS = 100;
-/** A shorter wait is a burst, or the time in which other pools make room. */
+/**
+ * Clients are reported as waiting for the budget only after this long. A shorter wait is a burst, or the time
+ * in which other pools release connections.
+ */
 const SHORT_MS = 3_000;
 
 export class BudgetKeeper {
-  /** Null: the primary has not been counted. */
+  /** The use of the budget, or null if the primary's connections have not been counted. */
   use: BudgetUse | null = null;
   readonly #options: BudgetOptions;
   readonly #primary: ServerCount;
-  /** Null: PgBouncer has the limits of its file. */
+  /**
+   * The share of the budget that was last applied. Null while PgBouncer has the limits of its configuration
+   * file.
+   */
   #share: Share | null = null;
   #grownAtMs = Number.NEGATIVE_INFINITY;
   #shortSinceMs: number | null = null;
@@ -62,7 +79,10 @@ export class BudgetKeeper {
   #isLooking = false;
   #isClosed = false;
   #timer: Timer | undefined;
-  /** Without a supervisor nobody would open the gate for session pools, or raise a size that is small just now. */
+  /**
+   * Restores the limits of the configuration file if this supervisor dies or hangs. Nobody else would open
+   * the reserve pool for sessions, or raise a pool size that happens to be small.
+   */
   #deadMan: DeadMan | null = null;
   #isBeatDue = false;
 
@@ -72,18 +92,21 @@ export class BudgetKeeper {
     this.#primary = new ServerCount(socketPath, clock, log);
   }
 
-  /** Whether PgBouncer has other limits than those of its file. */
+  /** Whether PgBouncer has other limits than those of its configuration file. */
   get hasLimited(): boolean {
     return this.#share !== null;
   }
 
-  /** Returns at once. @param pools as the step has just seen them. Null: it has not. */
+  /**
+   * Starts a check, and returns without waiting for it.
+   * @param pools the pools that the current step has read, or null if the step has failed.
+   */
   follow(pools: readonly Pool[] | null): void {
     const isUsed =
       pools?.some(
         (pool) => pool.activeClients + pool.waitingClients + pool.activeServers + pool.idleServers > 0,
       ) ?? true;
-    // Anybody's SIGHUP undoes a `SET`.
+    // The limits are sent again, because a SIGHUP from anybody undoes a `SET`.
     if (isUsed) this.#options.console.doubtLimits();
     this.#beat(isUsed);
     this.#lookNow(isUsed);
@@ -96,7 +119,10 @@ export class BudgetKeeper {
     this.#deadMan?.dismiss();
   }
 
-  /** Only while pools are in use: each beat starts two programs. */
+  /**
+   * Sends heartbeats to the watchdog shell only while pools are in use, because each heartbeat makes the
+   * shell start two programs.
+   */
   #beat(isUsed: boolean): void {
     if (isUsed || this.#isBeatDue) this.#deadMan?.beat(isUsed ? 5 : 0);
     this.#isBeatDue = isUsed;
@@ -132,11 +158,15 @@ export class BudgetKeeper {
       });
   }
 
-  /** @returns the time until the next look. Null: the next step is soon enough. */
+  /**
+   * Computes this host's share of the budget, and applies it to PgBouncer.
+   * @returns the time until the next check, or null if the next step is soon enough.
+   */
   async #look(isUsed: boolean): Promise<number | null> {
     const { console, clock, isServing } = this.#options;
     const settings = this.#options.settings();
-    // A supervisor that was killed with its shell has left the gate shut, and this one has no budget until its member speaks.
+    // A supervisor that was killed together with its watchdog shell has left the reserve pool closed. This
+    // supervisor opens it, because it has no budget until the member sends settings.
     if (settings === null) return await console.limit(GATE_OPEN).then(() => null);
     const { spec, primary, standby } = settings;
     const pools = isUsed && isServing() ? await console.loads() : [];
@@ -154,7 +184,8 @@ export class BudgetKeeper {
     if (share.admitsSessions || (isWaiting && share.size > (this.#share?.size ?? 0))) this.#grownAtMs = nowMs;
     this.#share = share;
     await this.#limit(poolLimits(share, settings.resets));
-    // A line has one size for the roles of both modes. So beside transaction pools, the readers' sessions pass the gate, too.
+    // A line in `[databases]` has one pool size for the roles of both modes. So if any role has transaction
+    // pooling, readers with session pooling need the reserve pool, too.
     const [least, most] = [sizeInFile(spec), this.use?.connections ?? UNLIMITED];
     const isAtGate = ({ role, waitingClients, servers }: PoolLoad) =>
       modeOf(spec, role) === "session" && waitingClients > 0 && servers >= least && servers < most;
@@ -168,13 +199,17 @@ export class BudgetKeeper {
     return isWaiting || server.own.some(isNear) ? LOOK_MS.near : null;
   }
 
-  /** In a pause all clients wait, and for no budget. The limits stay, for the next primary. */
+  /**
+   * Reports no client as waiting for the budget, because during a pause all clients wait for another reason.
+   * The limits stay in place for the next primary.
+   */
   #rest(): null {
     this.#shortSinceMs = null;
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
     return null;
   }
 
+  /** Updates `use`, and logs a warning when clients start to be reported as waiting for the budget. */
   #note(settings: PoolerSettings, share: Share, nowMs: number): void {
     this.#shortSinceMs = share.reason === "short" ? (this.#shortSinceMs ?? nowMs) : null;
     const shortMs = nowMs - (this.#shortSinceMs ?? nowMs);
@@ -187,7 +222,10 @@ export class BudgetKeeper {
     this.use = use;
   }
 
-  /** The primary is asked after a change, and again and again while clients wait for it. */
+  /**
+   * Returns the demand on the primary. The primary's connections are counted only after a change, and
+   * repeatedly while clients wait for one.
+   */
   async #count(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<ServerDemand> {
     const { clock, primarySign } = this.#options;
     const { spec, primary } = settings;
@@ -200,7 +238,7 @@ export class BudgetKeeper {
     const [{ last }, poolers] = [this.#primary, poolersOf(settings)];
     return {
       poolers,
-      // Without a count only PostgreSQL's own limit holds.
+      // Without a count, only PostgreSQL's own `max_connections` limits the pools.
       available:
         last === null ? Number.MAX_SAFE_INTEGER : useOf(last.census, poolers, spec.reserve).available,
       others: last === null ? [] : othersOf(last.census, last.own, spec),

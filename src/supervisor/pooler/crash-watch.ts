@@ -1,6 +1,7 @@
 /**
- * Notices a crash of the primary as early as PgBouncer does, long before a member can say so: by a session through the pooler that does
- * nothing. Each login that PgBouncer tries in between costs queries that could have waited.
+ * Detects a crash of the primary as early as PgBouncer does, and long before a member can report it, by
+ * keeping an idle session open through the pooler. Speed matters: each server login that PgBouncer attempts
+ * before its pause fails queries that could have waited.
  */
 import type { Clock } from "../../base/clock.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
@@ -22,7 +23,10 @@ export class CrashWatch {
     });
   }
 
-  /** If it is not open. Where that fails, the pooler's check fails too, and says why. */
+  /**
+   * Opens the session if it is not open. A failure is ignored, because the pooler's check then fails too, and
+   * reports the cause.
+   */
   open(): void {
     if (this.#state !== "closed") return;
     this.#state = "opening";

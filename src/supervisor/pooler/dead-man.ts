@@ -1,17 +1,24 @@
-/** A shell that undoes what a supervisor has done to PgBouncer, if that supervisor dies or hangs. */
+/**
+ * A dead man's switch: a watchdog shell that undoes the supervisor's pause or limits on PgBouncer if the
+ * supervisor dies or hangs.
+ */
 import { childOf, killGroup, type StartedProcess } from "../../system/own-processes.ts";
 import { startDaemon } from "../../system/program.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 /**
- * Each beat is the number of seconds within which the next one is due. Field 22 of `stat` is the start time, so no later process with that
- * id gets the signals (A6).
+ * The shell reads heartbeats from its input, and signals PgBouncer when they stop. Each heartbeat is one
+ * digit: the number of seconds within which the next one is due. Field 22 of `/proc/PID/stat` is the start
+ * time, which is compared so that no later process with the same id gets the signals (invariant A6).
  */
 const SCRIPT = `pid=$1 started=$2 signals=$3 within=5
 while within=$(timeout $within head -c 1) && [ -n "$within" ]; do :; done
 read -r stat < /proc/$pid/stat && set -- \${stat##*) } && [ "\${20}" = "$started" ] && for each in $signals; do kill -$each $pid; done`;
 
-/** `HUP` has PgBouncer read its file again, which undoes a `SET`. With `USR2` it goes on after a pause. */
+/**
+ * The signals that undo each kind of change. `HUP` makes PgBouncer reload its configuration file, which
+ * undoes a `SET`. `USR2` makes it resume after a pause.
+ */
 const SIGNALS = { pause: "HUP USR2", limits: "HUP" };
 
 export class DeadMan {
@@ -42,14 +49,19 @@ export class DeadMan {
     return !this.#hasEnded && this.#shell !== null && isSameProcess(this.#shell.pid, this.#shell.startTicks);
   }
 
-  /** @param withinSeconds 0: no beat is due, and only the end of this process counts. */
+  /**
+   * Sends a heartbeat.
+   * @param withinSeconds when the next heartbeat is due. With 0 none is due, and the shell acts only if this
+   * process exits.
+   */
   beat(withinSeconds: 0 | 5): void {
     this.#send(() => this.#input.write(String(withinSeconds)));
   }
 
+  /** Kills the shell, so that it sends no signal. */
   dismiss(): void {
     if (this.#shell !== null) killGroup(this.#shell);
-    // `timeout` has a process group of its own.
+    // Closing the input also stops `timeout`, which has its own process group and so survives the kill.
     this.#send(() => this.#input.end());
     this.#hasEnded = true;
   }

@@ -1,22 +1,35 @@
-/** Finds the roles whose logins have failed. PgBouncer counts none, so only its log has them. */
+/**
+ * Finds the roles whose logins to the pooler have failed. PgBouncer has no counter for failed logins, so they
+ * are read from its log.
+ */
 import { open, stat } from "node:fs/promises";
 import type { Pool } from "../../cluster/pooler/pooler.ts";
 
-/** Of a busy log only the end is read: a client that keeps trying is in one of the next looks. */
+/**
+ * The most bytes that one call reads, from the end of the log. Skipping the rest is harmless, because a
+ * client that keeps trying shows up in one of the next calls.
+ */
 const BYTES_MAX = 256 * 1024;
 const FAILED = / C-0x[0-9a-f]+: (.*)@[^@ ]+ pooler error: (?:SASL|password) authentication failed$/gm;
 
 export class FailedLogins {
   readonly #logFile: string;
   #readTo = 0;
-  /** Of the last call, whose pools may have been older than the log. */
+  /**
+   * The pools (`database/role`) whose failures the previous call found. They are matched once more, because
+   * that call's list of pools may have been older than the log.
+   */
   #before: readonly (string | undefined)[] = [];
 
   constructor(logFile: string) {
     this.#logFile = logFile;
   }
 
-  /** Since the last call but one. A role that exists has a pool from its first attempt on. @throws {Error} if the log cannot be read. */
+  /**
+   * Returns the roles of those pools that have had a failed login in the lines read by this call or the
+   * previous one. A role that exists has a pool from its first login attempt on.
+   * @throws {Error} if the log cannot be read.
+   */
   async rolesAmong(pools: readonly Pool[]): Promise<readonly string[]> {
     if (pools.length === 0) return [];
     const found = [...(await this.#news()).matchAll(FAILED)].map(([, pool]) => pool);

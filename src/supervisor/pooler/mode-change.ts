@@ -1,6 +1,10 @@
 /**
- * PgBouncer changes the mode under its clients. A session would go on without its settings and locks, and without an error; and the prepared
- * statements of transaction pooling would be unknown for as long as their client stays. So those clients are ended, and no others.
+ * Disconnects the clients that a change of the pool mode would break, and no others. PgBouncer changes the
+ * mode while its clients stay connected:
+ * - After a change to transaction pooling, a session would continue without its settings and locks, and
+ *   without an error.
+ * - After a change to session pooling, a client's prepared statements would be unknown for as long as the
+ *   client stays connected.
  */
 import { isSameJson } from "../../base/json-hash.ts";
 import { modeOf, ownModesOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
@@ -13,7 +17,10 @@ const WHY = "their role's pool mode has changed";
 export class ModeChange {
   readonly #console: PoolerConsole;
   readonly #end: EndClients;
-  /** A reload that keeps failing ends sessions only once. */
+  /**
+   * The modes for which `beforeReload` has already run, so that a reload that keeps failing disconnects
+   * sessions only once.
+   */
   #preparedFor: unknown = null;
 
   constructor(poolerConsole: PoolerConsole, end: EndClients) {
@@ -21,14 +28,20 @@ export class ModeChange {
     this.#end = end;
   }
 
-  /** Just before PgBouncer reads `wanted`. @param read the section that it has read. Absent: not known. */
+  /**
+   * Disconnects the sessions of the roles that change to transaction pooling. Call it just before PgBouncer
+   * loads `wanted`.
+   * @param read the spec's `pooler` section that PgBouncer has loaded so far, or undefined if that is not
+   * known.
+   */
   async beforeReload(read: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
     if (hasSameModes(read, wanted) || isSameJson(this.#preparedFor, modesOf(wanted))) return;
     const leaving = new Set(
       (await this.#console.sessionRoles()).filter((role) => modeOf(wanted, role) === "transaction"),
     );
     if (leaving.size > 0) {
-      // In session pooling PgBouncer does not notice that a reset drops the statements which it has prepared on a server connection before.
+      // Server connections are replaced, because with session pooling PgBouncer does not notice that a reset
+      // drops the statements which it has prepared on a connection before.
       await this.#console.reconnect();
       const links = await this.#console.links(() => true);
       await this.#end(
@@ -39,7 +52,11 @@ export class ModeChange {
     this.#preparedFor = modesOf(wanted);
   }
 
-  /** Once it has read `wanted`. It counts no prepared statements in session pooling, so those that it shows are from before. */
+  /**
+   * Disconnects the clients that have prepared statements and have changed to session pooling. Call it once
+   * PgBouncer has loaded `wanted`. PgBouncer counts no prepared statements with session pooling, so any that
+   * it shows date from before the change.
+   */
   async afterReload(read: PoolerSpec | undefined, wanted: PoolerSpec): Promise<void> {
     this.#preparedFor = null;
     if (hasSameModes(read, wanted)) return;

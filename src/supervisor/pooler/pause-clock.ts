@@ -1,4 +1,11 @@
-/** Ends each pause of the pooler in time, whoever has asked for it, and also if this process dies or hangs. */
+/**
+ * Makes sure that every pause of the pooler ends in time, whoever has requested it, and even if this process
+ * dies or hangs.
+ *
+ * A pause is requested by the member, or by the supervisor itself when it loses its session to the primary.
+ * Its deadline is set when its id is first seen, so repeating the request does not extend it. While PgBouncer
+ * is paused, a watchdog shell resumes it if the supervisor's heartbeats stop.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
@@ -7,15 +14,16 @@ import { DeadMan } from "./dead-man.ts";
 
 const REMEMBERED_MAX = 16;
 
+/** How long the supervisor's own pause lasts if the member is in contact and requests no pause. */
 const OWN_MS = 1_000;
 const BEAT_MS = 1_000;
 
 export class PauseClock {
   readonly #clock: Clock;
-  /** By id, oldest first. */
+  /** The deadline of each recent pause, by the pause's id, oldest first. */
   readonly #ends = new Map<string, number>();
   #asked: PoolerPause | null = null;
-  /** The supervisor has paused by itself, and the member has not heard of a reason yet. */
+  /** Whether the supervisor has paused by itself, and the member has not requested a pause since. */
   #isOwn = false;
   #ownSinceMs = 0;
   #guard: { readonly shell: DeadMan; readonly timer: Timer } | null = null;
@@ -24,12 +32,12 @@ export class PauseClock {
     this.#clock = clock;
   }
 
-  /** The pause that is asked for and not over. */
+  /** The requested pause, or null if there is none or its deadline has passed. */
   get wanted(): PoolerPause | null {
     return this.remainingMs > 0 ? this.#asked : null;
   }
 
-  /** One is still asked for, but its time is over. */
+  /** Whether the member still requests a pause whose deadline has passed. */
   get isExpired(): boolean {
     return this.#asked !== null && !this.#isOwn && this.remainingMs === 0;
   }
@@ -39,6 +47,7 @@ export class PauseClock {
     return this.#asked === null ? 0 : Math.max(0, endsAtMs - this.#clock.nowMs());
   }
 
+  /** Records which pause the member requests, or with null that it requests none. */
   ask(pause: PoolerPause | null): void {
     if (pause === null && this.#isOwn && this.#asked !== null) {
       const { id } = this.#asked;
@@ -53,7 +62,10 @@ export class PauseClock {
     if (this.#ends.size > REMEMBERED_MAX && oldest !== undefined) this.#ends.delete(oldest);
   }
 
-  /** It is short if the member speaks, and asks for none. Without the member it lasts until a primary is found. */
+  /**
+   * Starts the supervisor's own pause. That pause ends early if the member is in contact and requests no
+   * pause. Without the member it lasts until a primary is found, or for `PAUSE_MS_MAX`.
+   */
   askOwn(): void {
     this.#ownSinceMs = this.#clock.nowMs();
     this.ask({ id: `own ${this.#ownSinceMs}`, ms: PAUSE_MS_MAX });
@@ -64,29 +76,33 @@ export class PauseClock {
     if (this.#isOwn) this.expire();
   }
 
-  /** The present pause is over before its time. */
+  /** Ends the current pause before its deadline. */
   expire(): void {
     if (this.#asked !== null) this.#ends.set(this.#asked.id, this.#clock.nowMs());
   }
 
-  /** Before a pause: a shell ends it unless this process says again and again that it is still wanted. */
+  /**
+   * Starts the watchdog shell for a pause. The shell resumes PgBouncer unless this process keeps confirming
+   * that the pause is still wanted.
+   */
   guard(pooler: StartedProcess): void {
     if (this.#guard?.shell.isWatching === true) return;
     this.dismiss();
     const shell = new DeadMan("pause", pooler);
-    // A shell that has ended has ended the pause, which the next turn sees.
+    // If the watchdog shell has exited, it has resumed PgBouncer, which the next iteration of the supervisor
+    // notices.
     const timer = setInterval(() => {
       if (this.wanted !== null) shell.beat(5);
     }, BEAT_MS);
     this.#guard = { shell, timer };
   }
 
-  /** PgBouncer may be paused. */
+  /** Whether a watchdog shell was started for a pause, so that PgBouncer may be paused. */
   get isGuarded(): boolean {
     return this.#guard !== null;
   }
 
-  /** After it. */
+  /** Stops the watchdog shell after a pause. */
   dismiss(): void {
     if (this.#guard === null) return;
     clearInterval(this.#guard.timer);

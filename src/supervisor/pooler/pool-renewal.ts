@@ -1,6 +1,7 @@
 /**
- * Has PgBouncer replace the server connections of a name: when nobody uses it, when its role or database has changed, and on request.
- * No lifetime would do, because a pool also keeps some settings of its first login, until `RECONNECT`.
+ * Makes PgBouncer replace (renew) the server connections of a database name: when nobody uses the name, when
+ * its role or database has changed, and on request. A short `server_lifetime` would not be enough, because a
+ * pool also keeps some settings of its first login until `RECONNECT`.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Pool } from "../../cluster/pooler/pooler.ts";
@@ -26,15 +27,18 @@ export interface RenewalOptions {
   readonly socketPath: string;
   readonly console: PoolerConsole;
   readonly askPrimary: (sql: string) => Promise<readonly Row[]>;
-  /** The names that lead to the standby, each with its database. */
+  /** Returns the names that are routed to the standby, each with its database. */
   readonly readers: () => ReadonlyMap<string, string>;
   readonly endClients: (ids: readonly string[], why: string) => Promise<void>;
-  /** Another step is due. */
+  /** Asks for another step of `PoolerSteering` as soon as possible. */
   readonly wake: () => void;
   readonly clock: Clock;
 }
 
-/** What was last seen of a server. A standby has a change later than the primary, so each is asked for its own pools. */
+/**
+ * What the last check of one server has found. A change reaches a standby later than the primary, so each
+ * server is asked separately about the pools that are routed to it.
+ */
 interface Seen {
   known: ServerFacts | null;
   refused: { readonly logins: readonly Login[]; readonly atMs: number };
@@ -44,11 +48,16 @@ interface Seen {
 const ANSWER_MS = 3_000;
 const POLL_MS = 50;
 /**
- * The first look after a rest finds all changes of that time, and renews connections that are younger than they. It waits until a member
- * could ask whose they are: an application's first failed `DEALLOCATE` names only its process.
+ * How long after an idle period the first check of a server waits. That check finds all changes of the idle
+ * period, and so also renews connections that were opened after those changes. The delay gives the member
+ * time to ask whose connections they are, because the log of an application's first failed `DEALLOCATE` names
+ * only its process.
  */
 const AWAKE_MS = 2_500;
-/** For so long `CONNECT` must be missing: a script may revoke it from all, and then grant it to some. */
+/**
+ * How long `CONNECT` must be missing before clients are disconnected. A script may revoke the privilege from
+ * all roles, and then grant it to some.
+ */
 const REFUSED_MS = 900;
 
 export class PoolRenewal {
@@ -56,11 +65,12 @@ export class PoolRenewal {
   readonly #standbySession: PoolerSession;
   readonly #primary: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   readonly #standby: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
+  /** The database names whose server connections are to be replaced. */
   readonly #due = new Set<string>();
-  /** See `desertedNames`. */
+  /** The names that have had server connections since their last renewal (see `desertedNames`). */
   #served: ReadonlySet<string> = new Set();
   #rests: Rests = new Map();
-  /** When no pool was in use last. */
+  /** The last time at which no pool was in use. */
   #restedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RenewalOptions) {
@@ -70,7 +80,7 @@ export class PoolRenewal {
     this.#standbySession = new PoolerSession(place, clock);
   }
 
-  /** Some names wait for `renewDue`. */
+  /** Whether some names are waiting for `renewDue`. */
   get isDue(): boolean {
     return this.#due.size > 0;
   }
@@ -79,10 +89,14 @@ export class PoolRenewal {
     this.#standbySession.close();
   }
 
-  /** It cuts off logins to the server: see `PoolerConsole.finishLogins`. */
+  /**
+   * Replaces the server connections of the names that are due. This aborts server logins that are in
+   * progress: see `PoolerConsole.finishLogins`.
+   */
   async renewDue(): Promise<void> {
     const names = [...this.#due];
-    // A change that is seen meanwhile needs a renewal of its own.
+    // The set is cleared first, because a change that is detected during the `RECONNECT` needs a renewal of
+    // its own.
     this.#due.clear();
     await this.#options.console.reconnect(names).catch((error: unknown) => {
       for (const name of names) this.#due.add(name);
@@ -90,7 +104,11 @@ export class PoolRenewal {
     });
   }
 
-  /** `min_pool_size` keeps a pool's last connection, also when its clients have left. @param pools as they are now. */
+  /**
+   * Closes the server connections of the names that nobody uses. Otherwise `min_pool_size` would keep a
+   * pool's last connection even after its clients have disconnected.
+   * @param pools the current pools.
+   */
   async closeUnused(pools: readonly Pool[]): Promise<void> {
     const { console, clock } = this.#options;
     const deserted = desertedNames(pools, this.#served);
@@ -98,14 +116,19 @@ export class PoolRenewal {
     const counted = new Map(uses.filter(([name]) => deserted.includes(name)));
     const { rests, unused } = findUnused(this.#rests, counted, clock.nowMs());
     this.#rests = rests;
-    // Without clients they have no logins. A name that the console does not take is renewed with all others, which may have some.
+    // Names without clients have no server login in progress, so they can be renewed at once. A name that the
+    // console does not accept can only be renewed together with all others, which may have logins in
+    // progress.
     await console.reconnect(unused.filter((name) => consoleWord(name) !== null));
     for (const name of unused) if (consoleWord(name) === null) this.#due.add(name);
     const served = pools.filter((pool) => hasServers(pool) || this.#served.has(pool.database));
     this.#served = new Set(served.map(({ database }) => database).filter((name) => !unused.includes(name)));
   }
 
-  /** A server is asked once at the start, and then only while applications use it. */
+  /**
+   * Checks the servers for changes of roles and databases. The primary is asked once at the start. After that
+   * a server is asked only while applications use it.
+   */
   async watchServers(pools: readonly Pool[]): Promise<void> {
     const readers = this.#options.readers();
     const reading = pools.filter(({ database }) => readers.has(database));
@@ -123,10 +146,11 @@ export class PoolRenewal {
   }
 
   /**
-   * For `pooler reconnect`. Those that are `left` serve a transaction or a session, and close at its end.
+   * Replaces server connections for `guacamole pooler reconnect`. The connections that are counted as `left`
+   * serve a transaction or a session, and close when that ends.
    *
-   * @param database null: all.
-   * @throws {Error} if PgBouncer would still use one again.
+   * @param database null for all databases.
+   * @throws {Error} if PgBouncer could still reuse one of the old connections.
    */
   async reconnect(database: string | null): Promise<Ended> {
     const { console, clock, wake, readers } = this.#options;
@@ -144,7 +168,7 @@ export class PoolRenewal {
     throw new Error("PgBouncer has not closed its server connections yet: it may be paused");
   }
 
-  /** For `role disconnect`. */
+  /** Disconnects the clients of these roles, for `guacamole role disconnect`. */
   async disconnect(roles: readonly string[]): Promise<Ended> {
     const { console, endClients } = this.#options;
     const clients = () => console.clientsWhere((role) => roles.includes(role));
@@ -154,6 +178,10 @@ export class PoolRenewal {
     return { ended: ids.size - left, left };
   }
 
+  /**
+   * Asks one server for changes, marks the affected names as due, and disconnects the clients that have lost
+   * `CONNECT`.
+   */
   async #watch(seen: Seen, pools: readonly Pool[], ask: RenewalOptions["askPrimary"]): Promise<void> {
     const { console, endClients, wake, clock } = this.#options;
     const readers = this.#options.readers();

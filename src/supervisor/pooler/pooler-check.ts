@@ -1,4 +1,8 @@
-/** Finds out whether the pooler works, as a client would: by a query through it. */
+/**
+ * Checks whether the pooler works, in the way that a client would: by sending a query through it to the
+ * primary. The same query also reads the primary's databases, its read-only defaults and the revision of its
+ * rules.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -24,16 +28,26 @@ import type { Logins } from "./login-watch.ts";
 import { ALL_LOGINS, ReadOnlyWatch } from "./read-only-watch.ts";
 
 const ANSWER_MS = 3_000;
-/** A load balancer that takes the pooler out ends its clients' connections, so a failover has time to be noticed first. */
+/**
+ * How long checks must fail before the pooler is reported as failing. A load balancer that takes the pooler
+ * out closes its clients' connections, so a failover gets time to be noticed first.
+ */
 const FAILING_MS = 5_000;
-/** After a silence, the check that was under way has to end and the next to begin. */
+/**
+ * The time that is added to the heartbeat timeout for an unresponsive server. When the server answers again,
+ * the running check still has to end and the next one has to start.
+ */
 const NEXT_CHECK_MS = ANSWER_MS + 1_000;
 
 const isOn = (name: string) => `(pg_catalog.current_setting('${name}', true) IS NOT DISTINCT FROM 'on')`;
 const isFenced = ({ marksFence }: Pick<PoolerSettings, "marksFence">) =>
   isOn(marksFence ? FENCE_MARK : READ_ONLY);
 
-/** The `Login`s that are read-only by default. This session's value counts only if it is the server's: one from its login may be outdated. */
+/**
+ * SQL for the pairs of role and database (`Login`) that are read-only by default. This session's own value is
+ * used only if it comes from the server's configuration file, because a value from the session's login may be
+ * outdated.
+ */
 const READ_ONLY_LOGINS = `SELECT json_agg(login) FROM (
   SELECT coalesce(pg_get_userbyid(nullif(setrole, 0)), '') AS role, coalesce(datname, '') AS database
     FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
@@ -41,7 +55,11 @@ const READ_ONLY_LOGINS = `SELECT json_agg(login) FROM (
   UNION ALL SELECT '', '' FROM pg_settings
     WHERE ${isOn(READ_ONLY)} AND name = '${READ_ONLY}' AND source = 'configuration file') AS login`;
 
-/** It fails if clients' logins would. PgBouncer may have restored an earlier default for this session, which would hide the server's. */
+/**
+ * The check's query, which calls the login function so that it fails if clients' logins would. The `RESET` is
+ * needed because PgBouncer may have restored an earlier read-only default for this session, which would hide
+ * the server's.
+ */
 const checkQuery = (fence: string) => `RESET ${READ_ONLY};
   SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby, ${fence} AS fence,
     CASE WHEN row_number() OVER (ORDER BY datname) = 1 THEN (${READ_ONLY_LOGINS}) END AS read_only,
@@ -52,35 +70,48 @@ const checkQuery = (fence: string) => `RESET ${READ_ONLY};
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
 const TAKES_NO_WRITES = "the server that it connects to is read-only";
-/** PostgreSQL names the role in every language. A missing rule is no matter of the password. The other words are OpenSSL's. */
+/**
+ * Matches an error that refuses the pooler's password or certificate. PostgreSQL names the role in every
+ * language. An error that mentions `pg_hba` is about a missing rule, not about the password. The other
+ * alternatives match OpenSSL's messages.
+ */
 const REFUSED = new RegExp(`^(?!.*pg_hba).*\\W${POOLER_ROLE}[^\\w.]|certificate|unknown ca`, "s");
-/** PgBouncer cuts a server's message short, but not before so many characters. */
+/**
+ * How many characters of a server's message are compared. PgBouncer truncates such a message, but not to
+ * fewer characters than this.
+ */
 const WORDS_KEPT = 24;
-/** Most failures pass sooner, and a failover has no time to spare for a program. */
+/**
+ * How long a failure must last before `explain` runs `psql`. Most failures pass sooner, and a failover has no
+ * time to spare for starting a program.
+ */
 const UNEXPLAINED_MS = 1_000;
 
-/** For `psql`, straight to a server. */
+/** What `psql` needs to log in directly to a server as the pooler's role. */
 export type PoolerLogin = Pick<PsqlRun, "binDirectory" | "session">;
 
 export class PoolerCheck {
   readonly readOnly = new ReadOnlyWatch();
-  /** As in `shownRulesOf`. Null: no server has answered. */
+  /**
+   * The revision of the rules that the primary shows, as `shownRulesOf` formats it. Null if no server has
+   * answered yet.
+   */
   shownRules: string | null = null;
-  /** How many the primary had at the last check. */
+  /** The number of processes that the primary had at the last check. */
   processes = "";
-  /** When `tryReaders` last passed. Null: never. */
+  /** When `tryReaders` last succeeded, or null if it never has. */
   servedReadersAtMs: number | null = null;
   readonly #socketPath: string;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   #found: "starting" | "serving" | "read-only" = "starting";
   #failure: (PoolerFailure & { readonly why: string }) | null = null;
-  /** Changes when the result of a check that is under way says nothing any more. */
+  /** Increases when a failure of the running check would be outdated, so that such a failure is ignored. */
   #round = 0;
   #isUnderWay = false;
   #isTryingReaders = false;
   #isExplaining = false;
-  /** How the messages begin with which a server has said that it is full. */
+  /** The first characters of each message with which a server has reported that it has no free connection. */
   readonly #crowdedWords = new Set<string>();
   #hasStanding = false;
   #hasPassed = false;
@@ -91,12 +122,12 @@ export class PoolerCheck {
     this.#clock = clock;
   }
 
-  /** The last one has failed, however lately. */
+  /** Whether the last check has failed, however recently the failures started. */
   get hasFailed(): boolean {
     return this.#failure !== null;
   }
 
-  /** Null: the last one has not failed. */
+  /** Why the last check has failed, or null if it has not. */
   get whyFailed(): string | null {
     return this.#failure?.why ?? null;
   }
@@ -115,7 +146,10 @@ export class PoolerCheck {
     return { state: this.#found };
   }
 
-  /** The pooler pauses, or leads to another server: earlier failures say nothing of the time after that. */
+  /**
+   * Forgets earlier results. It is called when the pooler pauses, resumes or is routed to another server,
+   * because earlier failures mean nothing for the time after that.
+   */
   beginAnew(): void {
     this.#round += 1;
     this.#hasPassed = false;
@@ -128,9 +162,9 @@ export class PoolerCheck {
   }
 
   /**
-   * Never rejects.
+   * Runs one check. Never rejects.
    *
-   * @returns the primary's databases. Null: there is no answer now.
+   * @returns the primary's databases, or null if the check has failed or another one is still running.
    */
   async run(settings: Partial<PoolerSettings>): Promise<readonly PooledDatabase[] | null> {
     const { isReadOnly, patienceMs = 0 } = settings;
@@ -156,9 +190,10 @@ export class PoolerCheck {
       }));
     } catch (error) {
       const why = `a query through it fails: ${messageOf(error)}`;
-      // It is busy, not broken, and a load balancer must not end all those clients.
+      // A pooler at `max_client_conn` is busy, not broken, and a load balancer must not disconnect all its
+      // clients.
       if (why.includes("max_client_conn")) return null;
-      // A timer may end a little early.
+      // The factor allows for a timer that fires a little early.
       const isSilent = this.#clock.nowMs() - beganAtMs >= 0.9 * ANSWER_MS;
       const borneMs = Math.max(FAILING_MS, isSilent ? patienceMs + NEXT_CHECK_MS : 0);
       const kind = [...this.#crowdedWords].some((words) => why.includes(words)) ? "crowded" : kindOf(why);
@@ -170,7 +205,11 @@ export class PoolerCheck {
     }
   }
 
-  /** PgBouncer repeats a server's refusal without its SQLSTATE, so the server is asked how it says that it is full. Never rejects. */
+  /**
+   * Finds out whether the failure means that the server has no free connection. PgBouncer forwards a server's
+   * error without its SQLSTATE, so this method logs in directly to learn the server's wording of that error.
+   * Never rejects.
+   */
   async explain(login: PoolerLogin): Promise<void> {
     const failure = this.#failure;
     if (this.#isExplaining || failure?.kind !== "other") return;
@@ -183,7 +222,9 @@ export class PoolerCheck {
     this.#isExplaining = false;
   }
 
-  /** Whether readers could log in. It matters only while writers' queries fail. Never rejects. */
+  /**
+   * Checks whether readers could log in. The result matters only while writers' queries fail. Never rejects.
+   */
   async tryReaders(): Promise<void> {
     if (this.#isTryingReaders) return;
     this.#isTryingReaders = true;
@@ -193,7 +234,8 @@ export class PoolerCheck {
       await session.query(`SELECT FROM ${LOGIN_FUNCTION}('', '')`, ANSWER_MS);
       this.servedReadersAtMs = this.#clock.nowMs();
     } catch (error) {
-      // A failure is the absence of a pass. A full pooler is busy, not broken.
+      // A failure is not recorded: it shows as the lack of a recent success. A pooler at `max_client_conn` is
+      // busy, not broken.
       if (messageOf(error).includes("max_client_conn")) this.servedReadersAtMs = this.#clock.nowMs();
     } finally {
       session.close();
@@ -205,12 +247,15 @@ export class PoolerCheck {
     return parseGroups(asked, await this.#session.query(groupQuery(asked), ANSWER_MS));
   }
 
-  /** Another query, in the same session. */
+  /** Runs another query on the primary, in the check's session. */
   ask(sql: string): Promise<readonly Row[]> {
     return this.#session.query(sql, ANSWER_MS);
   }
 
-  /** What the primary says of these roles. A name goes there as its bytes, as in a login. */
+  /**
+   * Asks the primary whether these roles may log in, and for their password hashes. Each name is sent as its
+   * bytes, as in a login.
+   */
   async logins(roles: readonly string[]): Promise<Logins> {
     if (roles.length === 0) return new Map();
     const hex = roles.map((role) => Buffer.from(role).toString("hex")).join(",");
@@ -231,15 +276,16 @@ export class PoolerCheck {
   }
 }
 
-/** PgBouncer passes on the server's words. */
+/** Classifies a failure by its text. PgBouncer forwards the server's error message. */
 function kindOf(why: string): PoolerFailure["kind"] {
   if (why.endsWith(TAKES_NO_WRITES)) return "read-only";
   return REFUSED.test(why) ? "refused" : "other";
 }
 
 /**
- * Asks a server directly. `writable`: it is a primary without a fence. `refuses`: it runs, and does not take the pooler's password, which
- * changes when a member is removed.
+ * Probes a server directly, without PgBouncer. `writable` means that the server is a primary that is not
+ * fenced. `refuses` means that it runs but rejects the pooler's credentials; the password changes when a
+ * member is removed.
  */
 export async function tryServer(
   settings: PoolerSettings,

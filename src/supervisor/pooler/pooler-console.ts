@@ -1,4 +1,4 @@
-/** What the supervisor asks and tells PgBouncer's console. */
+/** The supervisor's queries and commands on PgBouncer's admin console. */
 
 import { lookup } from "node:dns/promises";
 import type { Clock } from "../../base/clock.ts";
@@ -20,34 +20,37 @@ import { identifier } from "../../postgres/quote-sql.ts";
 import type { PooledClient } from "./access-watch.ts";
 
 const ANSWER_MS = 2_000;
-/** For a command that has waited behind one without an answer. */
+/** The shortest deadline for a command that was queued behind a command that got no answer. */
 const QUEUED_MS_MIN = 100;
 const LOGINS_MS_MAX = 1_000;
 const POLL_MS = 2;
 const UNUSED_POLL_MS = 100;
 
-/** A server connection that a client has. */
+/** A server connection that is assigned to a client. */
 export interface Link {
   readonly role: string;
   readonly clientId: string;
-  /** host:port */
+  /** The server's address, as host:port. */
   readonly server: string;
   readonly transaction: PooledTransaction;
 }
 
-/** Says which server connections are meant, by their host:port and the name of their pool. */
+/** Selects server connections by the server's host:port and by the database name of their pool. */
 export type IsAt = (server: string, database: string) => boolean;
 
 interface ServerConnection {
   readonly id: string;
   readonly database: string;
-  /** A client has it. */
+  /** Whether the connection is assigned to a client. */
   readonly isLinked: boolean;
-  /** No other client will get it. */
+  /** Whether PgBouncer will close the connection instead of giving it to another client. */
   readonly isClosing: boolean;
 }
 
-/** A pool with all its server connections, and those of them that still log in. */
+/**
+ * A pool with the number of all its server connections (`servers`), and of those that are still logging in
+ * (`logins`).
+ */
 export interface PoolLoad extends Pool {
   readonly servers: number;
   readonly logins: number;
@@ -57,16 +60,17 @@ export class PoolerConsole {
   readonly #place: SessionPlace;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
-  /** Those that were asked for last, and those that PgBouncer was told. */
+  /** The limits that were last requested. */
   #limits: PoolLimits = {};
+  /** The settings that PgBouncer is believed to have, because they were sent with `SET`. */
   readonly #told = new Map<string, string>();
   #isFinishingLogins = false;
-  /** As `loads` has last seen them, until `passCancels`. */
+  /** The rows of `SHOW POOLS` that `loads` has last read. `passCancels` consumes them. */
   #pools: readonly Row[] = [];
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
   constructor(socketPath: string, clock: Clock) {
-    // PgBouncer lets its own system user in under this name.
+    // PgBouncer admits its own system user to the console under this name.
     this.#place = { socketPath, user: "pgbouncer", database: "pgbouncer" };
     this.#session = new PoolerSession(this.#place, clock);
     this.#clock = clock;
@@ -86,12 +90,15 @@ export class PoolerConsole {
     return rows.some(({ key, value }) => key === "paused" && value === "yes");
   }
 
-  /** For a name without server connections. It outlasts reloads and the end of a pause. */
+  /**
+   * Pauses one database name, which must have no server connections. That pause survives reloads and the end
+   * of a global pause.
+   */
   async pauseName(name: string): Promise<void> {
     await this.#ask(`PAUSE ${name}`);
   }
 
-  /** It keeps the limits. */
+  /** Reloads the configuration files, and then sets the requested limits again. */
   async reload(): Promise<void> {
     await this.#ask("RELOAD");
     this.#isFinishingLogins = false;
@@ -99,27 +106,34 @@ export class PoolerConsole {
     await this.limit(this.#limits);
   }
 
-  /** After `finishLogins` they count from the next reload. */
+  /**
+   * Sets the limits that PgBouncer does not have yet. After `finishLogins`, the limits take effect only with
+   * the next reload.
+   */
   async limit(limits: PoolLimits): Promise<void> {
     this.#limits = limits;
     const others = Object.entries(limits).filter(([name, value]) => this.#told.get(name) !== value);
     if (!this.#isFinishingLogins) await this.#set(Object.fromEntries(others));
   }
 
-  /** The next `limit` sets them all. */
+  /** Forgets which limits PgBouncer has, so that the next call of `limit` sets all of them. */
   doubtLimits(): void {
     this.#told.clear();
   }
 
-  /** Between two commands PgBouncer begins one login for each session pool that waits. */
+  /**
+   * Opens the reserve pool and closes it again. Between the two commands PgBouncer starts one server login
+   * for each session pool with waiting clients.
+   */
   async admitSessions(): Promise<void> {
     if (!this.#isFinishingLogins) await Promise.all([this.#set(GATE_OPEN), this.#set(GATE_SHUT)]);
   }
 
   /**
-   * Raises the size for a moment if a request to cancel needs that. Each pool that waits begins one connection meanwhile.
+   * Raises the pool size for a moment if a cancel request needs a connection. Each pool with waiting clients
+   * opens one connection in that moment.
    *
-   * @returns whether a pool has needed that.
+   * @returns whether the size had to be raised.
    */
   async passCancels(): Promise<boolean> {
     const { default_pool_size: size } = this.#limits;
@@ -138,32 +152,39 @@ export class PoolerConsole {
   }
 
   /**
-   * Each server connection ends as soon as no client has it, and its pool forgets the settings of its first login. It cuts off logins.
+   * Sends `RECONNECT`. Each server connection closes as soon as no client has it, and its pool forgets the
+   * settings of its first login. Server logins that are in progress are aborted.
    *
-   * @param names absent: all.
+   * @param names the database names to reconnect. If absent, all are reconnected.
    */
   async reconnect(names?: readonly string[]): Promise<void> {
     const words = names?.map(consoleWord) ?? [null];
     for (const word of words.includes(null) ? [""] : words) await this.#ask(`RECONNECT ${word}`);
   }
 
-  /** For its last moments: no pool grows any more, and a session is disconnected once it is seen between two transactions. */
+  /**
+   * Prepares PgBouncer's shutdown: no pool grows any more, and a session is disconnected as soon as it is
+   * between two transactions.
+   */
   async closeBetweenTransactions(): Promise<void> {
     await this.finishLogins();
     await this.#set({ server_fast_close: "1" });
     await this.reconnect();
   }
 
-  /** After that and SIGINT: until no application has a server connection. PgBouncer itself also waits for its own to a server that hangs. */
+  /**
+   * Waits until no application has a server connection. Call it after `closeBetweenTransactions` and SIGINT.
+   * PgBouncer's own shutdown would also wait for the pooler's own connections to a server that hangs.
+   */
   async untilUnused(withinMs: number): Promise<void> {
-    // For a session that has come in just before the signal.
+    // The second `RECONNECT` covers a session that has connected just before the signal.
     await this.reconnect();
     const untilMs = this.#clock.nowMs() + withinMs;
     const isUsed = async () => (await this.links(() => true)).some(({ role }) => role !== POOLER_ROLE);
     while (this.#clock.nowMs() < untilMs && (await isUsed())) await this.#clock.sleep(UNUSED_POLL_MS);
   }
 
-  /** By name: how often its clients have got a server connection. */
+  /** Returns, for each database name, how often its clients have been assigned a server connection. */
   async uses(): Promise<ReadonlyMap<string, string>> {
     const rows = await this.#ask("SHOW STATS_TOTALS");
     return new Map(rows.map((row) => [row["database"] ?? "", row["server_assignment_count"] ?? ""]));
@@ -176,13 +197,13 @@ export class PoolerConsole {
     }));
   }
 
-  /** As in `PoolerFiles`. */
+  /** Returns the fingerprint of the files that PgBouncer has loaded (see `renderPooler`). */
   async mark(): Promise<string | undefined> {
     const rows = await this.#ask("SHOW DATABASES");
     return rows.find(({ name }) => name === OWN_NAMES.mark)?.["database"];
   }
 
-  /** Those of applications. */
+  /** Returns the applications' pools, without those of the console and of the pooler's own role. */
   async pools(): Promise<readonly Pool[]> {
     return (await this.loads()).map(({ servers, logins, ...pool }) => pool);
   }
@@ -205,7 +226,7 @@ export class PoolerConsole {
       }));
   }
 
-  /** The applications' roles that it pools by session now. */
+  /** Returns the applications' roles for which PgBouncer currently uses session pooling. */
   async sessionRoles(): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW POOLS");
     return rows.flatMap(({ user = "", pool_mode: mode }) =>
@@ -214,8 +235,10 @@ export class PoolerConsole {
   }
 
   /**
-   * A pause, and a reload with another server, cut off logins to the server. PgBouncer takes that for a failure, and then refuses the
-   * pool's queries until a login has worked. So pools are kept from growing, until the next reload, and their logins are waited for.
+   * Keeps all pools from growing until the next reload, and waits for the server logins that are in progress.
+   *
+   * A pause aborts such logins, and so does a reload that names another server. PgBouncer treats an aborted
+   * login as a failure, and then refuses the pool's queries until another login has succeeded.
    */
   async finishLogins(): Promise<void> {
     this.#isFinishingLogins = true;
@@ -246,7 +269,7 @@ export class PoolerConsole {
     });
   }
 
-  /** Without requests to cancel a query. */
+  /** Returns all clients, except for connections that carry a cancel request. */
   async clients(): Promise<readonly PooledClient[]> {
     const rows = await this.#ask("SHOW CLIENTS");
     return rows
@@ -259,7 +282,10 @@ export class PoolerConsole {
       }));
   }
 
-  /** The ids of some clients. `agoMs` tells when a client has connected, and when it has last sent something, to a second. */
+  /**
+   * Returns the ids of the clients that match. The predicate's `agoMs` returns how long ago a client
+   * connected or last sent a request, with a precision of one second.
+   */
   async clientsWhere(
     isMeant: (
       role: string,
@@ -269,7 +295,8 @@ export class PoolerConsole {
     ) => boolean,
   ): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW CLIENTS");
-    // The times are in PgBouncer's zone, and the latest is that of this question.
+    // The times are in PgBouncer's time zone, so the latest request time, which is that of this query, serves
+    // as the current time.
     const msOf = (time = "") => Date.parse(`${time.slice(0, 19).replace(" ", "T")}Z`);
     const nowMs = rows.reduce((latest, row) => Math.max(latest, msOf(row["request_time"])), 0);
     return rows
@@ -281,7 +308,10 @@ export class PoolerConsole {
       .map(({ id = "" }) => id);
   }
 
-  /** Whether PgBouncer keeps this boolean setting for each client. It refuses any other at a login, whatever its release or its build. */
+  /**
+   * Checks whether PgBouncer tracks this boolean setting for each client. The test works with every release
+   * and build, because PgBouncer refuses a login with a startup parameter that it does not track.
+   */
   async keepsForClients(setting: string): Promise<boolean> {
     const session = new PoolerSession({ ...this.#place, settings: { [setting]: "off" } }, this.#clock);
     try {
@@ -295,7 +325,7 @@ export class PoolerConsole {
     }
   }
 
-  /** It may have left meanwhile. */
+  /** Disconnects a client. It is no error if the client is already gone. */
   async endClient(clientId: string): Promise<void> {
     if (clientId === "") return;
     await this.#ask(`KILL_CLIENT ${clientId}`).catch((error: unknown) => {
@@ -309,18 +339,25 @@ export class PoolerConsole {
     await Promise.all(entries.map(([name, value]) => this.#ask(`SET ${name} = '${value}'`)));
   }
 
-  /** One at a time, in the order of the calls: PgBouncer may begin an answer before it has sent all of a long one. */
+  /**
+   * Sends commands one at a time, in the order of the calls, because PgBouncer may start a response before it
+   * has sent all of a long previous one.
+   */
   #ask(command: string): Promise<readonly Row[]> {
     const untilMs = this.#clock.nowMs() + ANSWER_MS;
     const leftMs = () => Math.max(QUEUED_MS_MIN, untilMs - this.#clock.nowMs());
     const answer = this.#lastAnswer.then(() => this.#session.query(command, leftMs()));
-    // Its caller gets the error.
+    // The error is passed to the caller through `answer`. After a failure it is not known which limits
+    // PgBouncer has.
     this.#lastAnswer = answer.catch(() => this.doubtLimits());
     return answer;
   }
 }
 
-/** Short, whatever the directory is called, and it leads to no other process. */
+/**
+ * Returns a path to PgBouncer's socket through `/proc`. That path is short whatever the directory is called,
+ * and cannot lead to another process's socket.
+ */
 export function socketOf({ pid }: { readonly pid: number }, port: number): string {
   return `/proc/${pid}/cwd/.s.PGSQL.${port}`;
 }
@@ -334,19 +371,25 @@ function longestWaitOf(pool: Row): number {
   return Number(pool["maxwait"]) * 1_000 + Math.round(Number(pool["maxwait_us"]) / 1_000);
 }
 
-/** A name as a command's argument. Null: the console takes 63 bytes at most, quotes included; or the name was not UTF-8. */
+/**
+ * Quotes a name as the argument of a console command. Returns null if the result exceeds the console's limit
+ * of 63 bytes, quotes included, or if the name was not UTF-8.
+ */
 export function consoleWord(name: string): string | null {
   const word = /^[0-9a-z_]+$/.test(name) ? name : identifier(name);
   return Buffer.byteLength(word) <= 63 && !name.includes("\ufffd") ? word : null;
 }
 
-/** Tells by host:port whether a server connection leads to this server, whose host may be a name. */
+/**
+ * Returns a predicate that checks whether a host:port, as PgBouncer shows it, is this server. The server's
+ * host may be a name, which is then resolved.
+ */
 export async function leadsTo({ host, port, addresses }: Upstream): Promise<(server: string) => boolean> {
   const hosts = addresses ?? (await lookup(host, { all: true })).map(({ address }) => address);
   return (server) => hosts.some((address) => isSameAddress(`${address}:${port}`, server));
 }
 
-/** Whether a server, named by host:port as PgBouncer shows it, takes a connection. */
+/** Checks whether a server, given as host:port as PgBouncer shows it, accepts a TCP connection. */
 export async function takesConnections(server: string, clock: Clock): Promise<boolean> {
   const at = server.lastIndexOf(":");
   const place = { hostname: server.slice(0, at), port: Number(server.slice(at + 1)) };

@@ -1,4 +1,7 @@
-/** Readers for the questions about the pooler. Their values become lines of PgBouncer's files. */
+/**
+ * Parsers for the fields of the member's messages about the pooler. The parsed values are written into
+ * PgBouncer's configuration files.
+ */
 
 import {
   flag,
@@ -18,7 +21,7 @@ import type { PooledServer, PoolerPause, PoolerSettings } from "../../cluster/po
 import { POOLED_METHODS, POOLED_TYPES } from "../../cluster/pooler/pooler-access.ts";
 import { POOL_MODES, type PooledRole } from "../../cluster/pooler/pooler-spec.ts";
 
-/** A member's PostgreSQL. */
+/** Parses the address and the name of a member's PostgreSQL. */
 export function pooledServer(value: unknown, name: string): PooledServer {
   return { ...upstream(value, name), ...object({ member: text })(value, name) };
 }

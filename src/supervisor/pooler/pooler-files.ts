@@ -1,4 +1,7 @@
-/** The pooler's directory. Its files are written off the main thread, which has pledges and leases to keep. */
+/**
+ * Manages the files in the pooler's directory. They are written asynchronously, so that the supervisor's work
+ * on pledges and leases does not wait for them.
+ */
 
 import { constants } from "node:fs";
 import { mkdir, open, readFile, rm } from "node:fs/promises";
@@ -17,25 +20,31 @@ import { readJson } from "../json-file.ts";
 
 const NOTE_FILE = "note.json";
 
-/** A reload changes none of this. */
+/** The options with which PgBouncer was started. A reload cannot change them. */
 export interface Start extends Pick<PoolerHost, "program" | "listen"> {
-  /** It has only its Unix socket. Absent: it listens. */
+  /** If true, PgBouncer has only its Unix socket. If absent, it also listens on its TCP port. */
   readonly isClosed?: true;
 }
 
-/** For the next supervisor. */
+/** The state that is stored in `note.json` for the next supervisor. */
 interface Note {
   readonly start: Start | null;
   readonly names: readonly PooledName[];
-  /** Absent or null: no rule has a group, or they were not read yet. */
+  /**
+   * The members of the groups that rules name. Absent or null if no rule names a group, or if the members
+   * have not been read yet.
+   */
   readonly groups?: GroupMembers | null;
-  /** Those that have had a line in `[users]` since PgBouncer started. Absent: none. */
+  /** The roles that have had a line in `[users]` since PgBouncer started. Absent if there are none. */
   readonly roles?: readonly string[];
-  /** The one that PgBouncer was started with: with another, its connected clients could cancel no query. Absent: none. */
+  /**
+   * The `peer_id` that PgBouncer was started with. With another id, its connected clients could not cancel
+   * their queries. If absent, PgBouncer has no peer id.
+   */
   readonly peerId?: number;
-  /** As in `WriterHold`. Absent: it does not. */
+  /** Whether writers' logins are made to wait (see `WriterHold`). Absent means false. */
   readonly holdsWriters?: boolean;
-  /** The budget of connections, as it was counted last. Absent: it was not. */
+  /** The connection budget, as last counted. Absent if it has not been counted. */
   readonly budget?: number;
 }
 
@@ -49,30 +58,36 @@ export class PoolerFiles {
     this.#places = places;
     this.directory = places.poolerDirectory;
     const kept = readJson(join(this.directory, NOTE_FILE));
-    // Only this class writes it. A damaged one costs a restart of PgBouncer.
+    // The file is not validated, because only this class writes it. A damaged file only costs a restart of
+    // PgBouncer.
     this.#note = (kept.ok ? (kept.value as Note | null) : null) ?? { start: null, names: [] };
   }
 
-  /** What PgBouncer was last started with. Null: that is not known. */
+  /** The options with which PgBouncer was last started, or null if they are not known. */
   get start(): Start | null {
     return this.#note.start;
   }
 
-  /** They outlast a supervisor, because PgBouncer cuts off the clients of a name that it loses. */
+  /**
+   * The database names that have a line in `[databases]`. They are stored for the next supervisor, because
+   * PgBouncer disconnects the clients of a name that is removed.
+   */
   get names(): readonly PooledName[] {
     return this.#note.names;
   }
 
   /**
-   * A name that has come to mean another database is left out until the next call, so that its clients are cut off.
+   * Updates the names from the primary's databases. A name that has come to mean another database is omitted
+   * until the next call, so that its clients are disconnected.
    *
-   * @returns whether the names are others.
+   * @returns whether the names have changed.
    */
   noteDatabases(databases: readonly PooledDatabase[]): boolean {
     const before = new Map(this.#note.names.map(({ name, database }) => [name, database]));
     const names = pooledNames(databases).filter(({ name, database }) => {
       const was = before.get(name) ?? database;
-      // The primary drops or renames a database only without sessions, so writers keep none on the old one.
+      // Only a reader's name needs the same oid. The primary drops or renames a database only if it has no
+      // sessions, so no writer is still connected to the old one.
       return was.name === database.name && (name === database.name || was.oid === database.oid);
     });
     if (isSameJson(names, this.#note.names)) return false;
@@ -84,7 +99,7 @@ export class PoolerFiles {
     return this.#note.groups ?? null;
   }
 
-  /** @returns whether they are others. */
+  /** Records the members of the groups. @returns whether they have changed. */
   noteGroups(groups: GroupMembers | null): boolean {
     if (isSameJson(groups, this.groups)) return false;
     this.#note = { ...this.#note, groups };
@@ -95,7 +110,7 @@ export class PoolerFiles {
     return this.#note.holdsWriters === true;
   }
 
-  /** @returns whether that is news. */
+  /** Records whether writers' logins are made to wait. @returns whether that has changed. */
   noteHold(holdsWriters: boolean): boolean {
     if (holdsWriters === this.holdsWriters) return false;
     this.#note = { ...this.#note, holdsWriters };
@@ -106,15 +121,18 @@ export class PoolerFiles {
     if (budget !== undefined && budget !== this.#note.budget) this.#note = { ...this.#note, budget };
   }
 
-  /** The next `write` looks at every file. */
+  /**
+   * Records a new start of PgBouncer, and keeps only the database names of the previous record. The next
+   * `write` compares every file again.
+   */
   noteStart(start: Start, { peers }: PoolerSettings): void {
     this.#note = { names: this.#note.names, start, peerId: peers?.ownId ?? 0 };
   }
 
   /**
-   * In place, so that a full disk does not keep the pooler from following a failover.
+   * Writes the files in place, so that a full disk does not keep the pooler from following a failover.
    *
-   * @returns their mark.
+   * @returns the fingerprint of the files.
    */
   async write(settings: PoolerSettings): Promise<string> {
     if (this.#written?.settings === settings && this.#written.note === this.#note) return this.#written.mark;
@@ -133,14 +151,18 @@ export class PoolerFiles {
     return mark;
   }
 
-  /** With the keys in it. */
+  /** Removes the directory, including the keys in it. */
   remove(): Promise<void> {
     this.#note = { start: null, names: [] };
     return rm(this.directory, { recursive: true, force: true });
   }
 }
 
-/** It has no clients to be patient for, and a new attempt finds a server that is back sooner than TCP's next one. */
+/**
+ * Returns the settings for a PgBouncer without a TCP port. Such a PgBouncer has no clients that long timeouts
+ * would protect. It gets short ones, because a new connection attempt finds a recovered server sooner than
+ * TCP's next retry.
+ */
 function asClosed(settings: PoolerSettings): PoolerSettings {
   const { host } = settings;
   return { ...settings, host: { ...host, listen: { ...host.listen, host: "" } }, patienceMs: 0 };
@@ -153,7 +175,8 @@ async function overwrite(path: string, text: string): Promise<void> {
     const before = await file.stat();
     await file.writeFile(text);
     await file.truncate(Buffer.byteLength(text));
-    // At a reload PgBouncer skips passwords whose file has the same size and the same second as before.
+    // The modification time is advanced, because at a reload PgBouncer skips a password file that has the
+    // same size and the same second of modification as before.
     const { atime, mtimeMs } = await file.stat();
     await file.utimes(atime, new Date(Math.max(before.mtimeMs, mtimeMs) + 1_000));
   } finally {

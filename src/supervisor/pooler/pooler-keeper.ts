@@ -1,4 +1,13 @@
-/** Keeps this host's PgBouncer running, and remembers what the member wants of it (`roadmap/0023-pooler.md`). Without a pooler it rests. */
+/**
+ * Keeps this host's PgBouncer running with the settings and the pause that the member last requested
+ * (`roadmap/0023-pooler.md`). On a host without a pooler it is idle.
+ *
+ * A loop runs each second, and at once after a change. Each iteration starts PgBouncer if necessary, lets
+ * `PoolerSteering` bring it into the requested state, and decides whether its port stays open.
+ *
+ * PgBouncer outlives the member and the supervisor. If the member is unresponsive, this class ends a pause as
+ * soon as exactly one server accepts writes, and routes clients to that server. It never chooses a primary.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -40,9 +49,12 @@ const READERS_ONLY =
   "it serves only read-only clients, and does not respond to the others, so that they try another pooler";
 
 const TURN_MS = 1_000;
-/** A PgBouncer that ends again and again is started after twice the time before. */
+/**
+ * The backoff for restarts. A PgBouncer that keeps exiting is restarted after twice the previous delay, from
+ * `first` up to `last`. The delay starts over after `forgottenAfter` without a failure.
+ */
 const RESTART_MS = { first: 100, last: 10_000, forgottenAfter: 60_000 };
-/** A member that has not spoken for so long after a pause could have begun is gone. */
+/** The member is considered gone if it has sent nothing for the pause timeout plus this time. */
 const MEMBER_SILENT_MS = 2_000;
 
 export class PoolerKeeper {
@@ -55,13 +67,14 @@ export class PoolerKeeper {
   #settings: PoolerSettings | null = null;
   #settingsId: string | null = null;
   #toldAtMs = 0;
-  /** The member's last word. */
+  /** The state of the other poolers, as the member last reported it. */
   #others: OtherPoolers = "fail";
   #isFenced = false;
-  /** Null: PgBouncer does not run. */
+  /** Null while PgBouncer does not run or the loop is suspended. */
   #steering: PoolerSteering | null = null;
-  /** Why the last turn has failed, and why the last start has. */
+  /** Why the last iteration has failed, or null if it has not. */
   #problem: string | null = null;
+  /** Why PgBouncer failed to start or has exited. Null once it runs as requested. */
   #startProblem: string | null = null;
   #failedStarts = { count: 0, atMs: 0, retryAtMs: 0 };
   #turning: Promise<void> | null = null;
@@ -72,7 +85,10 @@ export class PoolerKeeper {
   #isWithdrawn = false;
   #finishing: Promise<void> | null = null;
 
-  /** Finds the PgBouncer of an earlier supervisor. It is left as it is until the member speaks, but for its pause. */
+  /**
+   * Adopts the PgBouncer of an earlier supervisor. That PgBouncer's configuration is not changed until the
+   * member sends settings, but a pause is ended.
+   */
   constructor(options: PoolerKeeperOptions) {
     const { paths, clock } = options;
     const { poolerDirectory: directory, poolerLogFile: logFile } = paths;
@@ -126,7 +142,10 @@ export class PoolerKeeper {
     };
   }
 
-  /** What the report says instead while the port is closed, or open only for readers. */
+  /**
+   * Returns the fields that override the report while the pooler is withdrawn, or its port is closed or open
+   * only for readers.
+   */
   #closure(problem: string | null): Partial<PoolerReport> {
     if (this.#isWithdrawn) return { state: "closed", closedFor: "ending", problem: WHY_CLOSED.ending };
     const withCause = (why: string) =>
@@ -140,14 +159,20 @@ export class PoolerKeeper {
     return { state: "closed", closedFor, problem: withCause(WHY_CLOSED[closedFor]) };
   }
 
-  /** Null: PgBouncer does not run. @throws {Error} if it does, and is not steered now. */
+  /**
+   * The object that replaces server connections, or null if PgBouncer does not run.
+   * @throws {Error} if PgBouncer runs, but this supervisor does not control it at the moment.
+   */
   get renewal(): PoolRenewal | null {
     if (this.#steering === null && this.#process.running !== null)
       throw new Error("PgBouncer runs, but the supervisor does not control it yet");
     return this.#steering?.renewal ?? null;
   }
 
-  /** Returns at once: the report shows what came of it. */
+  /**
+   * Stores the settings and the pause that the member requests, and returns at once. Later reports show the
+   * result.
+   */
   keep({ settings, settingsId, pause, others = "fail", isFenced }: SupervisorRequest<"keep-pooler">): void {
     if (settings === undefined && settingsId !== this.#settingsId) return;
     const before = this.#pause.wanted;
@@ -160,21 +185,24 @@ export class PoolerKeeper {
     this.#pause.ask(pause);
     const { wanted } = this.#pause;
     if (before === null && wanted !== null && wanted.isPlanned !== true) this.#steering?.pauseAtOnce();
-    // Its end may have moved, too.
+    // The loop is also woken for an ongoing pause, whose deadline may have changed.
     if (settings !== undefined || wanted !== null || before !== null) this.#wake();
   }
 
-  /** The report then has the clients that came since the last turn, too. */
+  /**
+   * Reads the pools again, so that the report includes the clients that have connected since the last
+   * iteration.
+   */
   async readPools(): Promise<void> {
     await this.#steering?.readPools();
   }
 
-  /** As `PoolerSteering.drain`. Nothing runs through a PgBouncer that does not. */
+  /** Drains the pooler as `PoolerSteering.drain` does. A PgBouncer that does not run has no transactions. */
   async drain(question: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
     return (await this.#steering?.drain(question)) ?? [];
   }
 
-  /** The host has no pooler any more. */
+  /** Stops PgBouncer and removes its files, because the host is not to have a pooler any more. */
   async end(): Promise<void> {
     await this.stop();
     await this.#files.remove();
@@ -183,20 +211,25 @@ export class PoolerKeeper {
   }
 
   /**
-   * Its host ends, so it counts as closed, and serves those who still come. One that does not run is not started.
+   * Withdraws the pooler because its host is shutting down. The pooler is reported as closed, but serves the
+   * clients that still connect. A PgBouncer that does not run is not started.
    *
-   * @param isWithdrawn false: the end was cancelled.
+   * @param isWithdrawn false if the shutdown was cancelled.
    * @returns whether PgBouncer runs.
    */
   withdraw(isWithdrawn: boolean): boolean {
     this.#isWithdrawn = isWithdrawn;
-    // The next PgBouncer needs the files and the port of the one that finishes.
+    // The loop resumes only after `finish` has completed, because the next PgBouncer needs the files and the
+    // port of the one that is stopping.
     const goOn = () => this.#isWithdrawn || this.goOn();
     if (!isWithdrawn) void Promise.allSettled([this.#finishing]).then(goOn);
     return this.#process.running !== null;
   }
 
-  /** As `stop`, but a session ends as soon as its transaction has. @throws {Error} if sessions had to be cut off instead. */
+  /**
+   * Stops PgBouncer like `stop`, but disconnects each session as soon as its transaction has ended.
+   * @throws {Error} if the sessions had to be cut off instead.
+   */
   finish(withinMs: number): Promise<void> {
     this.#finishing = this.#finish(withinMs);
     return this.#finishing;
@@ -209,20 +242,24 @@ export class PoolerKeeper {
     const admin = new PoolerConsole(socketOf(running, start.listen.port), this.#options.clock);
     const problem = await admin.closeBetweenTransactions().then(() => null, messageOf);
     const stopped = this.#process.stop(problem === null ? withinMs : undefined);
-    // The console fails when PgBouncer has ended. If it fails before, the stop still has its limit.
+    // An error is ignored, because the console fails when PgBouncer has exited. If the console fails earlier,
+    // the stop still has its own timeout.
     await Promise.allSettled([admin.untilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT"))]);
     admin.close();
     await stopped;
     if (problem !== null) throw new Error(problem);
   }
 
-  /** As `rest`, and PgBouncer ends. */
+  /** Suspends the loop as `rest` does, and stops PgBouncer. */
   async stop(): Promise<void> {
     await this.rest();
     await this.#process.stop();
   }
 
-  /** No more turns until `goOn`: another supervisor may take over. PgBouncer goes on, and is not left paused. */
+  /**
+   * Suspends the loop until `goOn` is called, so that another supervisor can take over. PgBouncer keeps
+   * running, and is resumed if it was paused.
+   */
   async rest(): Promise<void> {
     this.#isResting = true;
     clearTimeout(this.#timer);
@@ -235,7 +272,7 @@ export class PoolerKeeper {
     this.#wake();
   }
 
-  /** At the end of this process. */
+  /** Releases PgBouncer, which keeps running, before this process exits. */
   async close(): Promise<void> {
     await this.rest();
     this.#process.release();
@@ -260,7 +297,7 @@ export class PoolerKeeper {
     if (this.#isResting || (this.#settings === null && this.#process.running === null)) return;
     const due = [this.#failedStarts.retryAtMs, this.#steering?.strandedAtMs ?? 0];
     const delays = [...due.map((atMs) => atMs - clock.nowMs()), this.#pause.remainingMs];
-    // A timer may end a little early.
+    // The extra millisecond allows for a timer that fires a little early.
     this.#timer = setTimeout(() => this.#wake(), 1 + Math.min(TURN_MS, ...delays.filter((ms) => ms > 0)));
   }
 
@@ -284,6 +321,9 @@ export class PoolerKeeper {
     await this.#keepPort(steering, this.#settings);
   }
 
+  /**
+   * Decides whether the port is open, closed, or open only for readers. The next iteration applies a change.
+   */
   async #keepPort(steering: PoolerSteering, settings: PoolerSettings): Promise<void> {
     const { check } = steering;
     if (check.hasFailed) void check.explain(this.#login(settings, settings.primary));
@@ -298,7 +338,8 @@ export class PoolerKeeper {
       hasReaders: steering.hasHadReaders,
     });
     if (this.#files.noteHold(this.#port.holdsWriters) || decided?.listens === wasClosed) this.#wake();
-    // An error of a read-only server ends no connection, and a new one tries the other poolers first.
+    // Writers are disconnected, because an error from a read-only server closes no connection, whereas a new
+    // connection tries the other poolers first.
     if (decided?.reason === "last" && typeof check.outcome === "object" && check.outcome.kind === "read-only")
       await steering.endWriters("their server is read-only, and another pooler may serve");
   }
@@ -316,7 +357,10 @@ export class PoolerKeeper {
     return this.#process.running !== null && wanted !== null && isSameJson(wanted, this.#files.start);
   }
 
-  /** Starts PgBouncer if it does not run, or if it has to listen elsewhere, or nowhere. */
+  /**
+   * Starts PgBouncer if it does not run. Restarts it if its program or its address has changed, or if its
+   * port is to be opened or closed.
+   */
   async #run(settings: PoolerSettings): Promise<void> {
     const { clock, log } = this.#options;
     const { program, listen } = settings.host;
@@ -340,7 +384,11 @@ export class PoolerKeeper {
     }
   }
 
-  /** Without its member nobody tells the pooler that a change is over, or where the primary is now. It chooses none: it finds the one. */
+  /**
+   * Looks for the primary while the member is unresponsive, because nobody else then informs the pooler that
+   * a switchover or failover is over, or where the primary is. The supervisor chooses no primary: it only
+   * finds the one server that accepts writes.
+   */
   #followAlone(steering: PoolerSteering, settings: PoolerSettings): void {
     const { log } = this.#options;
     const isAlone = () => this.#isAlone(settings);
@@ -358,15 +406,20 @@ export class PoolerKeeper {
     });
   }
 
+  /**
+   * Pauses the pooler at once when its idle session to the primary is closed, because the primary may have
+   * crashed.
+   */
   #primaryLost(): void {
     const settings = this.#settings;
     if (settings === null || this.#isResting || this.#pause.wanted !== null) return;
-    // A pooler that serves only readers has long lost the primary. A pause would end its hold, and writers would get errors again.
+    // A pooler that serves only readers lost the primary long ago. A pause would stop the writers' logins
+    // from being held, and writers would get errors again.
     if (this.#port.holdsWriters) return;
     this.#pause.askOwn();
     this.#steering?.pauseAtOnce();
     this.#wake();
-    // Somebody may have ended only that session.
+    // Somebody may have terminated only the idle session. So the pause ends if the primary still answers.
     void tryServer(settings, this.#login(settings, settings.primary)).then((found) => {
       if (found === "other") return;
       this.#pause.endOwn();
@@ -374,7 +427,10 @@ export class PoolerKeeper {
     });
   }
 
-  /** The one server that accepts writes, as a driver with all hosts in its string finds it. Null: there is none, or there are two. */
+  /**
+   * Returns the one server that accepts writes, as a driver with all hosts in its connection string would
+   * find it. Returns null if no server or more than one accepts writes.
+   */
   async #findPrimary(settings: PoolerSettings): Promise<PooledServer | null> {
     const logins = settings.servers.map((server) => this.#login(settings, server));
     const answers = await Promise.all(logins.map((login) => tryServer(settings, login)));

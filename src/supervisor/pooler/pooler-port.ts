@@ -1,6 +1,9 @@
 /**
- * Keeps the facts by which the pooler's port is open or closed (`cluster/pooler/listening.ts`). PgBouncer cannot close its port and open it
- * again, so a closed pooler is another process with only its Unix socket. The same check as ever then shows that it could serve.
+ * Tracks the facts from which `cluster/pooler/listening.ts` decides whether the pooler's port is open or
+ * closed.
+ *
+ * PgBouncer cannot close its port and open it again. So a closed pooler is a new PgBouncer process with only
+ * its Unix socket, through which the usual check shows when it could serve again.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -19,10 +22,10 @@ import type { PoolerCheck } from "./pooler-check.ts";
 export interface PortFacts {
   readonly settings: PoolerSettings;
   readonly check: Pick<PoolerCheck, "outcome" | "shownRules" | "whyFailed" | "servedReadersAtMs">;
-  /** This process of PgBouncer has had one. */
+  /** Whether this PgBouncer process has had a reader (a client of `NAME_ro`). */
   readonly hasReaders: boolean;
   readonly isPaused: boolean;
-  /** As the member says. Null: it is silent. */
+  /** The state of the other poolers as the member reports it, or null if the member is unresponsive. */
   readonly others: OtherPoolers | null;
 }
 
@@ -30,23 +33,29 @@ export class PoolerPort {
   readonly #clock: Clock;
   readonly #log: Log;
   #decided: Listening;
-  /** It outlasts a process of PgBouncer, whose successor may reach no primary. */
+  /**
+   * The revision of the rules that the primary has last shown. It is retained across restarts of PgBouncer,
+   * because the next process may reach no primary.
+   */
   #shownRules = "";
   #staleSinceMs: number | null = null;
   #othersFailedAtMs = Number.NEGATIVE_INFINITY;
   #others: OtherPoolers | null = null;
-  /** These outlast a process, too. Null: not known yet. */
+  /**
+   * Whether the pooler has ever had a reader, or null if that is not known yet. This field and the next are
+   * retained across restarts of PgBouncer, too.
+   */
   #hasHadReaders: boolean | null = null;
   #servedReadersAtMs: number | null = null;
 
-  /** @param isClosed an earlier supervisor has left it so. */
+  /** @param isClosed whether an earlier supervisor has left the port closed. */
   constructor(isClosed: boolean, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = clock;
     this.#log = log;
     this.#decided = isClosed ? { listens: false, reason: "cut-off" } : { listens: true, reason: "borne" };
   }
 
-  /** Null: it is to listen. */
+  /** Why the port is to be closed, or null if PgBouncer is to listen. */
   get closedFor(): ClosedFor | null {
     return this.#decided.listens ? null : this.#decided.reason;
   }
@@ -59,14 +68,18 @@ export class PoolerPort {
     return this.#hasHadReaders === false;
   }
 
-  /** @returns the decision, if it is another than before. */
+  /**
+   * Decides anew whether the pooler listens.
+   * @returns the decision if it differs from the previous one, or else null.
+   */
   decide({ settings, check, isPaused, others, hasReaders }: PortFacts): Listening | null {
     const nowMs = this.#clock.nowMs();
     this.#shownRules = check.shownRules ?? this.#shownRules;
     this.#staleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
       ? (this.#staleSinceMs ?? nowMs)
       : null;
-    // After a cut the member hears of the others before this pooler is led to their primary.
+    // The grace period also restarts when another pooler is first reported as serving. After a network
+    // partition, the member reaches the other members before this pooler is routed to their primary.
     const isNews = others === "serve" && this.#others !== "serve";
     if (others === "fail" || others === "wait" || isNews) this.#othersFailedAtMs = nowMs;
     this.#others = others;

@@ -1,4 +1,7 @@
-/** PgBouncer's process. Like PostgreSQL it outlives the supervisor, and the next one finds it by its working directory (A6). */
+/**
+ * Starts, watches and stops the PgBouncer process. Like PostgreSQL, the process outlives the supervisor, and
+ * the next supervisor finds it by its working directory (invariant A6).
+ */
 import { closeSync, fstatSync, openSync, readdirSync, readFileSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -20,11 +23,14 @@ export interface PoolerProcessOptions {
   readonly directory: string;
   readonly logFile: string;
   readonly clock: Clock;
-  /** It has ended without `stop`. */
+  /** Called with PgBouncer's last error messages when it has exited without a call of `stop`. */
   readonly onCrash: (lastWords: string) => void;
 }
 
-/** Idle clients cannot go on meanwhile, and a session keeps its server for all of it. */
+/**
+ * How long running transactions get at a stop. The time is short because idle clients cannot start a
+ * transaction meanwhile, and a pooled session keeps its server connection for all of it.
+ */
 const FINISH_MS = 5_000;
 const STOP_MS = 1_000;
 const POLL_MS = 5;
@@ -37,18 +43,21 @@ export class PoolerProcess {
     this.#options = options;
   }
 
-  /** Null: it does not run. */
+  /** The PgBouncer process, or null if none runs. */
   get running(): StartedProcess | null {
     return this.#running;
   }
 
-  /** Finds the one that an earlier supervisor has started. */
+  /** Finds and watches the PgBouncer that an earlier supervisor has started. */
   adopt(): void {
     const found = findPooler(this.#options.directory);
     if (found !== null) this.#watch(found, 0);
   }
 
-  /** @throws {Error} with the way out. */
+  /**
+   * Starts PgBouncer.
+   * @throws {Error} with the cause of the failure, and with a remedy if the port is not available.
+   */
   start(program: string, listen: PoolerHost["listen"]): void {
     requireFreePort(listen);
     const { directory, logFile } = this.#options;
@@ -67,7 +76,10 @@ export class PoolerProcess {
     }
   }
 
-  /** It stops listening at once, and running transactions get `withinMs`. Then its clients' connections end with it. */
+  /**
+   * Stops PgBouncer. It stops listening at once, and running transactions get `withinMs` to complete. Then it
+   * exits, which closes its clients' connections.
+   */
   async stop(withinMs = FINISH_MS): Promise<void> {
     const running = this.#running;
     if (running === null) return;
@@ -81,7 +93,7 @@ export class PoolerProcess {
     }
   }
 
-  /** It goes on without this supervisor. */
+  /** Stops watching PgBouncer, which keeps running without this supervisor. */
   release(): void {
     this.#running?.forget();
     this.#running = null;
@@ -95,7 +107,10 @@ export class PoolerProcess {
     this.#running = { pid, startTicks, forget };
   }
 
-  /** Only its own fatal messages: other lines name clients. */
+  /**
+   * Returns PgBouncer's last errors from its log. Messages about single connections are omitted, because they
+   * name clients.
+   */
   #lastWords(logFrom: number): string {
     const { logFile } = this.#options;
     try {
@@ -108,7 +123,7 @@ export class PoolerProcess {
   }
 }
 
-/** The PgBouncer that works in this directory. Null: none does. */
+/** Returns the PgBouncer whose working directory is `path`, or null if there is none. */
 export function findPooler(path: string): StartedProcess | null {
   const directory = directoryId(path);
   if (directory === null) return null;
@@ -119,7 +134,10 @@ export function findPooler(path: string): StartedProcess | null {
   return found ?? null;
 }
 
-/** PgBouncer only warns of an address that is taken, if it gets another one. */
+/**
+ * Throws if the address cannot be bound. PgBouncer itself only logs a warning about an address that is in
+ * use, as long as it can bind another one.
+ */
 function requireFreePort({ host, port }: PoolerHost["listen"]): void {
   try {
     const hostname = host === "*" ? "0.0.0.0" : host;

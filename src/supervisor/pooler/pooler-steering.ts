@@ -1,4 +1,12 @@
-/** Steers one process of PgBouncer. Each step compares PgBouncer's own word with the member's wishes. */
+/**
+ * Controls one PgBouncer process. Each step compares what PgBouncer's console reports with the settings and
+ * the pause that are requested, and corrects the difference.
+ *
+ * A step pauses PgBouncer before it routes clients to another server, and resumes only after the new routing
+ * is loaded. New settings are considered loaded only when PgBouncer shows the fingerprint of their files.
+ * Before a reload or a planned pause, the server logins in progress are allowed to complete, because a pool
+ * refuses queries after an aborted login.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -36,13 +44,13 @@ export interface SteeringOptions {
   readonly process: StartedProcess;
   readonly port: number;
   readonly logFile: string;
-  /** Null: the member has not spoken to this supervisor yet. */
+  /** Returns the requested settings, or null if the member has sent none to this supervisor yet. */
   readonly settings: () => PoolerSettings | null;
   readonly pause: PauseClock;
   readonly files: PoolerFiles;
   readonly counts: { pauses: number; expiredPauses: number };
   readonly onPrimaryLost: () => void;
-  /** Another step is due. */
+  /** Asks for another step as soon as possible. */
   readonly wake: () => void;
   readonly clock: Clock;
   readonly log: Log;
@@ -50,11 +58,18 @@ export interface SteeringOptions {
 
 const POLL_MS = 3;
 const CONFIRM_MS = 2_000;
-/** A PgBouncer that has not answered so often in a row is replaced. They are counted, since this process may be the one that stood still. */
+/**
+ * A PgBouncer whose console has not answered this many times in a row is killed and replaced. The limit is a
+ * count and not a time, because it may be this process that was stalled.
+ */
 const UNANSWERED_MAX = 4;
-/** Connections that hang on the old primary keep their pool from refusing queries, until it has one to the new primary. */
+/**
+ * How long after a change of server the clients on the old server are disconnected. The delay gives each pool
+ * time to connect to the new primary. Until it has, its connections that hang on the old primary keep it from
+ * refusing queries.
+ */
 const STRANDED_MS = 500;
-/** PgBouncer tells times in whole seconds. */
+/** The precision of the times on PgBouncer's console, which shows whole seconds. */
 const CONSOLE_TICK_MS = 1_000;
 
 export class PoolerSteering {
@@ -62,14 +77,17 @@ export class PoolerSteering {
   readonly access = new AccessWatch();
   readonly renewal: PoolRenewal;
   readonly budget: BudgetKeeper;
-  /** Null: it has not answered yet. */
+  /** PgBouncer's version, or null if its console has not answered yet. */
   version: string | null = null;
-  /** PgBouncer has said so, and was not told to go on since. */
+  /** Whether PgBouncer has confirmed a pause, and has not been signalled to resume since. */
   isPaused = false;
-  /** The settings that it has read. Null: not known yet. */
+  /** The settings that PgBouncer has loaded, or null if they are not known yet. */
   leads: PoolerSettings | null = null;
   pools: readonly Pool[] = [];
-  /** When clients that still hang on a former server are cut off. Null: there are none. */
+  /**
+   * When the clients that still hang on a former server are to be disconnected, or null if no such cleanup is
+   * pending.
+   */
   strandedAtMs: number | null = null;
   readonly #options: SteeringOptions;
   readonly #console: PoolerConsole;
@@ -79,11 +97,14 @@ export class PoolerSteering {
   readonly #logins = new LoginWatch();
   readonly #failedLogins: FailedLogins;
   #unanswered = 0;
-  /** Those that it has read. */
+  /** The database names that PgBouncer has loaded. */
   #names: readonly PooledName[] | null = null;
-  /** Of the files that it has read. */
+  /** The fingerprint of the files that PgBouncer has loaded. */
   #mark: string | undefined;
-  /** A `SET` may have changed it since. */
+  /**
+   * Whether PgBouncer needs a reload even with unchanged files, because a `SET` may have changed its
+   * settings.
+   */
   #isReloadOwed = true;
   #isClosed = false;
 
@@ -112,7 +133,11 @@ export class PoolerSteering {
     });
   }
 
-  /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
+  /**
+   * Runs one step. PgBouncer is paused before it is routed to another server, and is routed there before it
+   * resumes.
+   * @throws {Error} that names what has failed.
+   */
   async step(): Promise<void> {
     const { pause } = this.#options;
     try {
@@ -120,7 +145,7 @@ export class PoolerSteering {
       const [settings, wanted] = [this.#options.settings(), pause.wanted];
       if (wanted !== null && !this.isPaused) await this.#hold(wanted.isPlanned === true);
       if (settings !== null) await this.#lead(settings);
-      // Newer settings come first.
+      // If newer settings have arrived meanwhile, PgBouncer stays paused until the next step has loaded them.
       if (pause.wanted === null && this.isPaused && settings === this.#options.settings())
         await this.#resume();
       if (pause.wanted === null && !this.isPaused) {
@@ -133,12 +158,13 @@ export class PoolerSteering {
       }
       await this.readPools();
       this.budget.follow(this.pools);
-      // A pause closes all server connections, and must not wait.
+      // No renewal runs during a pause, which closes all server connections anyway and must not be delayed.
       if (pause.wanted === null) await this.#renew();
     } catch (error) {
       if (this.#isClosed) return;
       if (pause.wanted === null) this.#resumeBlindly();
-      // Sessions must not wait because a file cannot be written.
+      // The budget is still checked, so that sessions do not wait for a connection only because a file cannot
+      // be written.
       this.budget.follow(null);
       throw error;
     }
@@ -148,17 +174,20 @@ export class PoolerSteering {
     this.pools = await this.#console.pools();
   }
 
-  /** In a failover each millisecond before the pause costs queries. The next step does the rest. */
+  /**
+   * Pauses PgBouncer by a signal, without waiting for a step, because in a failover each millisecond before
+   * the pause fails queries. The next step does the rest.
+   */
   pauseAtOnce(): void {
     this.#signal("SIGUSR1");
     this.#options.pause.guard(this.#options.process);
   }
 
   /**
-   * Waits until nothing runs on the server, and nothing new can begin there.
+   * Waits until no transaction runs on the server through this pooler, and no new one can start there.
    *
-   * @returns what still runs after the time.
-   * @throws {Error} if the pooler has not paused, or still leads there.
+   * @returns the transactions that still run after `withinMs`.
+   * @throws {Error} if the pooler has not paused, or still routes clients to the server.
    */
   async drain({
     server,
@@ -175,7 +204,8 @@ export class PoolerSteering {
           ? this.leads !== null && this.leads.standby.member !== server.member
           : this.isPaused && pause.wanted?.id === pauseId;
       const { spec } = this.leads ?? {};
-      // A session has its server until it ends.
+      // Clients with session pooling are not waited for, because they keep their server connection until they
+      // disconnect.
       const links = (hasLeft ? await this.#console.links(isThere) : []).filter(
         ({ role }) => role === POOLER_ROLE || spec === undefined || modeOf(spec, role) !== "session",
       );
@@ -189,7 +219,10 @@ export class PoolerSteering {
     return [];
   }
 
-  /** PgBouncer keeps a pool for as long as it runs. */
+  /**
+   * Whether this PgBouncer process has ever had a reader (a client of `NAME_ro`). The pools show that,
+   * because PgBouncer keeps a pool for as long as it runs.
+   */
   get hasHadReaders(): boolean {
     if (this.pools.length === 0) return false;
     const readers = readersOf(this.#options.files.names);
@@ -202,12 +235,13 @@ export class PoolerSteering {
     await this.#endClients(await this.#console.clientsWhere(isWriter), why);
   }
 
-  /** PgBouncer may go on, and is not left paused. */
+  /** Stops controlling PgBouncer, which may keep running and is resumed if it was paused. */
   close(): void {
     this.#isClosed = true;
     this.#options.pause.endOwn();
     this.#resumeBlindly();
-    // Nobody would open the gate for session pools, or raise a size that is small just now.
+    // The reload restores the limits of the configuration file. Nobody else would open the reserve pool for
+    // sessions, or raise a pool size that happens to be small.
     if (this.budget.hasLimited) this.#signal("SIGHUP");
     for (const session of [this.budget, this.#console, this.check, this.#watch, this.renewal])
       session.close();
@@ -217,7 +251,8 @@ export class PoolerSteering {
     try {
       this.version ??= await this.#awaitConsole();
       const isPaused = await this.#console.isPaused();
-      // After `pauseAtOnce` the rest of a pause is still to be done.
+      // After `pauseAtOnce`, PgBouncer is paused but `#hold` has not run yet. `isPaused` stays false in that
+      // case, so that the step does the rest.
       this.isPaused = isPaused && (this.isPaused || this.#options.pause.wanted === null);
       this.#unanswered = 0;
     } catch (error) {
@@ -227,7 +262,10 @@ export class PoolerSteering {
     }
   }
 
-  /** Its socket appears some milliseconds after its start. */
+  /**
+   * Waits for the console, whose socket appears some milliseconds after PgBouncer's start, and returns
+   * PgBouncer's version.
+   */
   async #awaitConsole(): Promise<string> {
     const { clock } = this.#options;
     for (const untilMs = clock.nowMs() + CONFIRM_MS; ; await clock.sleep(10 * POLL_MS)) {
@@ -260,14 +298,17 @@ export class PoolerSteering {
     if (this.strandedAtMs !== null) this.strandedAtMs = clock.nowMs() + STRANDED_MS;
   }
 
-  /** By signals, because the command `PAUSE` answers only when all transactions have ended, and never after a `RESUME`. */
+  /**
+   * Pauses or resumes PgBouncer, and waits for the confirmation. Signals are used because the command `PAUSE`
+   * returns only when all transactions have ended, and never returns after a `RESUME`.
+   */
   async #setPaused(isPaused: boolean): Promise<void> {
     const { clock, log, pause } = this.#options;
     const untilMs = clock.nowMs() + CONFIRM_MS;
     this.isPaused = false;
     this.#signal(isPaused ? "SIGUSR1" : "SIGUSR2");
     while ((await this.#console.isPaused()) !== isPaused) {
-      // `pauseAtOnce` has come in between.
+      // `pauseAtOnce` has paused PgBouncer again in the meantime.
       if (!isPaused && pause.wanted !== null) return;
       if (clock.nowMs() >= untilMs) throw new Error(`PgBouncer does not ${isPaused ? "pause" : "resume"}`);
     }
@@ -275,7 +316,10 @@ export class PoolerSteering {
     log.info(isPaused ? "supervisor.pooler.paused" : "supervisor.pooler.resumed", {});
   }
 
-  /** Where its console does not answer, or its files cannot be written. The reload undoes a `SET`. */
+  /**
+   * Resumes PgBouncer by signals, without confirmation. This also works if its console does not answer or its
+   * files cannot be written. The reload undoes any `SET`.
+   */
   #resumeBlindly(): void {
     if (!this.#options.pause.isGuarded) return;
     this.#signal("SIGHUP");
@@ -297,6 +341,10 @@ export class PoolerSteering {
     this.#isReloadOwed = false;
   }
 
+  /**
+   * Writes the files for these settings, makes PgBouncer load them, and disconnects the clients that the
+   * change affects.
+   */
   async #lead(settings: PoolerSettings): Promise<void> {
     const { files, pause, clock, logFile } = this.#options;
     const { names } = files;
@@ -311,7 +359,8 @@ export class PoolerSteering {
       await this.#modes.beforeReload(this.leads?.spec, settings.spec);
       await this.#console.reload();
       this.#isReloadOwed = false;
-      // Before 1.25 a reload that has failed is answered like any other.
+      // The fingerprint is read back, because before 1.25 PgBouncer answers a failed reload like a successful
+      // one.
       this.#mark = await this.#console.mark();
     }
     if (this.#mark !== mark) throw new Error(`PgBouncer has not loaded its new settings: see ${logFile}`);
@@ -325,7 +374,8 @@ export class PoolerSteering {
     const { primary, standby } = this.leads ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
       this.strandedAtMs = clock.nowMs() + STRANDED_MS;
-    // Writers would get errors here for as long as they stay, and find the other site when they connect again.
+    // This site has become a standby cluster. Writers would get errors for as long as they stay connected,
+    // but they find the other site when they reconnect.
     if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true)
       await this.endWriters("this site has no primary any more");
     await this.#writers.follow(holdsWriters, () => this.endWriters("this pooler serves only readers"));
@@ -333,9 +383,13 @@ export class PoolerSteering {
     this.#names = names;
   }
 
-  /** Readers' sessions would stay on a standby that has become the primary, and take the connections that its writers need. */
+  /**
+   * Disconnects readers from a standby that has become the primary. Their sessions would otherwise stay
+   * there, and use up the connections that writers need.
+   */
   async #endPromotedReaders({ primary, spec }: PoolerSettings): Promise<void> {
-    // A new supervisor does not know whether sessions on the primary came there for want of a standby.
+    // A new supervisor does not know whether readers are on the primary because they fell back to it for lack
+    // of a standby, so it leaves them alone.
     if (this.leads === null && spec.readFallback !== "none") return;
     const [isPrimary, readers] = [await leadsTo(primary), readersOf(this.#options.files.names)];
     const mustLeave = (role: string) => spec.readFallback === "none" || modeOf(spec, role) === "session";
@@ -343,7 +397,11 @@ export class PoolerSteering {
     await this.#endLinks(isPromoted, "their standby has become the primary", mustLeave);
   }
 
-  /** It begins only after PgBouncer has read the last names, so that one that was left out has lost its clients. */
+  /**
+   * Runs the check, and then updates the database names, roles and groups from the primary. The names are
+   * updated only if PgBouncer had loaded the previous names when the check started, so that an omitted name
+   * has lost its clients.
+   */
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
     const { names } = files;
@@ -356,7 +414,11 @@ export class PoolerSteering {
     await this.renewal.watchServers(this.pools);
   }
 
-  /** A rule that refuses a group would refuse everybody until its members are known. No change of the primary waits for this. */
+  /**
+   * Reads the members of the groups that new rules name, before the rules are written. A rule that rejects a
+   * group would reject everybody until the members are known. This is skipped during a pause or a change of
+   * the primary, which must not be delayed.
+   */
   async #readNewGroups({ access, primary }: PoolerSettings): Promise<void> {
     const { files, pause, log } = this.#options;
     const isCalm = pause.wanted === null && !this.isPaused && !this.check.hasFailed;
@@ -367,7 +429,10 @@ export class PoolerSteering {
     );
   }
 
-  /** @returns whether they are others than in the files. */
+  /**
+   * Reads the members of the groups that the rules name.
+   * @returns whether they differ from the members in the files.
+   */
   async #readGroups(): Promise<boolean> {
     const { settings, files } = this.#options;
     const access = settings()?.access;
@@ -377,6 +442,10 @@ export class PoolerSteering {
     return access === settings()?.access && files.noteGroups(groups);
   }
 
+  /**
+   * Asks the primary about the roles that use the pooler, and disconnects clients whose role is locked out or
+   * whose password is outdated.
+   */
   async #followRoles(): Promise<void> {
     const { access, pools } = this;
     const { clock } = this.#options;
@@ -399,8 +468,9 @@ export class PoolerSteering {
   }
 
   /**
-   * A server that is dead, or cut off, answers nothing, and its connections would fill the pools for minutes. Readers may finish on a
-   * former standby that lives.
+   * Disconnects the clients that still use a former server. A server that is dead or partitioned never
+   * answers, and its connections would fill the pools for minutes. Readers may finish on a former standby
+   * that still accepts connections.
    */
   async #endStranded(): Promise<void> {
     const { clock, files } = this.#options;
@@ -420,7 +490,11 @@ export class PoolerSteering {
     this.strandedAtMs = null;
   }
 
-  /** New server connections give each pool a new greeting. Nothing but its end makes PgBouncer forget a client's setting. */
+  /**
+   * Removes the traces of a read-only default that has ended. New server connections make each pool report
+   * the current settings to new clients. A setting that PgBouncer tracks for a connected client can only be
+   * cleared by disconnecting that client.
+   */
   async #undoReadOnly(): Promise<void> {
     const { clock, wake, files } = this.#options;
     const { ended } = this.check.readOnly;
@@ -433,7 +507,8 @@ export class PoolerSteering {
     );
     if (await this.#console.keepsForClients(READ_ONLY)) {
       const ids = await this.#console.clientsWhere((role, database, _, agoMs) => {
-        // A session keeps its server connection, so PgBouncer gives it no other setting than that of its greeting.
+        // A pooled session keeps its server connection, so it can have got the read-only default only when it
+        // connected. Other clients can have got it with any request.
         const metAtMs =
           clock.nowMs() - agoMs(spec && modeOf(spec, role) === "session" ? "connect" : "request");
         const met = ended.filter(({ sinceMs }) => !(metAtMs + CONSOLE_TICK_MS < sinceMs));
@@ -442,11 +517,11 @@ export class PoolerSteering {
       await this.#endClients(ids, "PgBouncer would keep them read-only");
     }
     this.check.readOnly.forget(ended);
-    // For the reload that lets pools grow again.
+    // The next step does the reload that lets pools grow again.
     wake();
   }
 
-  /** Ends the applications' clients that have a connection to some servers. */
+  /** Disconnects the applications' clients that have a connection to the selected servers. */
   async #endLinks(isAt: IsAt, why: string, isMeant = (_role: string) => true): Promise<void> {
     const links = await this.#console.links(isAt);
     const ids = links.flatMap(({ role, clientId }) =>
@@ -460,7 +535,7 @@ export class PoolerSteering {
     if (ids.length > 0) this.#options.log.warn("supervisor.pooler.clients-ended", { count: ids.length, why });
   }
 
-  /** No pause waits for it. */
+  /** Runs `work` without waiting for it, so that it delays no pause. An error is logged. */
   #inBackground(work: Promise<void>): void {
     work.catch((error: unknown) => {
       if (!this.#isClosed) this.#options.log.warn("supervisor.pooler.problem", { problem: messageOf(error) });

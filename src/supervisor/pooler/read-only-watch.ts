@@ -1,10 +1,15 @@
 /**
- * Notices that logins were read-only by default, by a fence or by a user's setting, and are not any more. PgBouncer greets a pool's clients
- * with the settings of its first server connection. From 1.26 on it also takes that default for each client's wish, and restores it for ever.
+ * Detects when logins that were read-only by default, through a fence or a user's setting, have stopped being
+ * so. Such a default leaves traces in PgBouncer, which reports the settings of a pool's first server
+ * connection to each new client. From 1.26 on, PgBouncer also treats that default as each client's own
+ * setting, and restores it for as long as the client is connected.
  */
 import type { Login } from "../../cluster/pooler/renewal.ts";
 
-/** A time in which some logins were read-only. It began after `sinceMs`, and still lasted at `seenAtMs`. */
+/**
+ * A period in which some logins were read-only by default. It started after `sinceMs`, and still lasted at
+ * `seenAtMs`.
+ */
 export interface ReadOnlyWindow extends Login {
   readonly sinceMs: number;
   readonly seenAtMs: number;
@@ -13,16 +18,20 @@ export interface ReadOnlyWindow extends Login {
 export const ALL_LOGINS: Login = { role: "", database: "" };
 
 export class ReadOnlyWatch {
-  /** When the last check began. */
+  /** When the last check started. */
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   readonly #windows = new Map<string, ReadOnlyWindow>();
 
-  /** The windows whose traces in PgBouncer are still to be removed. */
+  /** The periods that have ended, and whose traces in PgBouncer still have to be removed. */
   get ended(): readonly ReadOnlyWindow[] {
     return [...this.#windows.values()].filter(({ seenAtMs }) => seenAtMs < this.#checkedAtMs);
   }
 
-  /** @param checkedAtMs when the check began. Absent: the primary's member says so, since a short fence fits between two checks. */
+  /**
+   * Records the logins that are read-only by default now.
+   * @param checkedAtMs when the check started. It is omitted when the primary's member reports a fence, which
+   * the member does because a short fence can fall between two checks.
+   */
   note(readOnly: readonly Login[], nowMs: number, checkedAtMs = this.#checkedAtMs): void {
     for (const login of readOnly) {
       const key = `${login.role}\0${login.database}`;
@@ -32,7 +41,9 @@ export class ReadOnlyWatch {
     this.#checkedAtMs = checkedAtMs;
   }
 
-  /** A window that has opened again meanwhile stays noted. */
+  /**
+   * Forgets the periods whose traces were removed. A period that has resumed in the meantime stays recorded.
+   */
   forget(undone: readonly ReadOnlyWindow[]): void {
     for (const [key, window] of this.#windows) if (undone.includes(window)) this.#windows.delete(key);
   }

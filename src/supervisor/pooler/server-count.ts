@@ -14,17 +14,20 @@ const RETRY_MS = 1_000;
 
 export interface Counted {
   readonly census: Census;
-  /** By role: the connections that this host's pools had then. */
+  /** The number of connections that this host's pools had at the time of the count, by role. */
   readonly own: ReadonlyMap<string, number>;
 }
 
 export class ServerCount {
-  /** A server that does not answer may be overloaded, so its last count stays. Null: there is none, or an older release is primary. */
+  /**
+   * The last count. It is retained if the server does not answer, because the server may be overloaded. Null
+   * if there is no count yet, or if the primary runs an older release without the census function.
+   */
   last: Counted | null = null;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   readonly #log: Log;
-  /** Names the state of things at the last count. */
+  /** The change key of the last successful count. */
   #sign: string | null = null;
   #isUnderWay = false;
   #hasFunction = false;
@@ -37,14 +40,18 @@ export class ServerCount {
     this.#log = log;
   }
 
-  /** Never rejects. @param sign nothing is asked while it stays the same. */
+  /**
+   * Counts the primary's connections. Never rejects.
+   * @param sign summarizes the state that affects the count. The primary is not asked again while this value
+   * stays the same.
+   */
   async count(own: Counted["own"], sign: string): Promise<void> {
     if (this.#isUnderWay || sign === this.#sign || this.#clock.nowMs() < this.#retryAtMs) return;
     this.#isUnderWay = true;
     try {
-      // Calling a function that is missing would fill the server's log.
+      // The function is looked up first, because calls of a missing function would fill the server's log.
       this.#hasFunction ||= (await this.#ask(`to_regprocedure('${CENSUS_SIGNATURE}')`)) !== "";
-      // Only guacamole's function writes it.
+      // The JSON is not validated, because only guacamole's own function produces it.
       this.last = this.#hasFunction
         ? { own, census: parseJson(await this.#ask(CENSUS_SIGNATURE)) as Census }
         : null;

@@ -1,12 +1,17 @@
 /**
- * Lets a pooler that is cut off serve its readers, and look like a dead host to writers. PgBouncer has one port for both, and no error that
- * sends libpq to its next host. So writers' logins get no answer: they wait for a paused name, until the driver's time limit ends.
+ * Lets a pooler that is cut off from the primary serve its readers, while it looks like a dead host to
+ * writers. PgBouncer has one port for both, and has no error that makes libpq try its next host. So writers'
+ * logins get no answer: they wait for a paused database name until the driver's connect timeout expires.
  */
 import type { Clock } from "../../base/clock.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import type { PoolerConsole } from "./pooler-console.ts";
 
-/** Beyond the limit in the strings of `dsn`. PgBouncer does not notice that a waiting client has left, and pgJDBC goes on only after an error. */
+/**
+ * How long a writer's login waits before it is disconnected. This is just beyond the connect timeout in the
+ * strings of `guacamole dsn`. PgBouncer does not notice that a waiting client has gone, and pgJDBC tries its
+ * next host only after an error.
+ */
 const HELD_MS = 5_500;
 
 export class WriterHold {
@@ -14,7 +19,7 @@ export class WriterHold {
   readonly #clock: Clock;
   #isPrepared = false;
   #isHolding = false;
-  /** When each waiting login was first seen, by its id. */
+  /** When each waiting login was first seen, by its client id. */
   #seenAtMs = new Map<string, number>();
 
   constructor(console: PoolerConsole, clock: Clock) {
@@ -22,15 +27,21 @@ export class WriterHold {
     this.#clock = clock;
   }
 
-  /** Before PgBouncer reads files that hold writers. The name serves nobody, so it can stay paused. */
+  /**
+   * Pauses the name for which writers' logins will wait. Call it before PgBouncer loads files that hold
+   * writers. The name serves nobody, so it can stay paused.
+   */
   async prepare(): Promise<void> {
     if (!this.#isPrepared) await this.#console.pauseName(OWN_NAMES.mark);
     this.#isPrepared = true;
   }
 
   /**
-   * @param isHolding by the files that PgBouncer has read.
-   * @param endWriters for those that are connected when the hold begins: a new connection of theirs tries the other poolers.
+   * Disconnects the logins that have waited long enough.
+   *
+   * @param isHolding whether the files that PgBouncer has loaded hold writers.
+   * @param endWriters disconnects the writers that are connected when the hold starts, so that their new
+   * connections try the other poolers.
    */
   async follow(isHolding: boolean, endWriters: () => Promise<void>): Promise<void> {
     if (!isHolding && !this.#isHolding && this.#seenAtMs.size === 0) return;

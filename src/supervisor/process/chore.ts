@@ -1,17 +1,25 @@
 import type { Clock } from "../../base/clock.ts";
 
-/** Of the interval: after so much an offer is taken, so that one which comes a little early does not wait for the next. */
+/**
+ * The fraction of the interval after which `offer` runs the task. It is well below 1, so that a call that
+ * comes a little early does not leave the task to the next call.
+ */
 const DUE_SHARE = 0.55;
+/** The multiple of the interval after which the task's own timer runs it. */
 const OVERDUE_SHARE = 1.25;
 
-/** Regular work that is done when the thread is awake anyway, which the member's looks see to. Its timer rings only if they stay away. */
+/**
+ * A periodic task that runs when the thread is awake anyway, to save wake-ups. The member's regular checks
+ * wake the thread, and the task's owner then calls `offer`. The task's own timer fires only if those calls
+ * fail to come.
+ */
 export class Chore {
-  /** Its owner may change it. */
+  /** The interval of the task. The task's owner may change it. */
   everyMs: number;
   readonly #work: () => void;
   readonly #clock: Pick<Clock, "nowMs">;
   #doneAtMs = 0;
-  /** Null: it is not started, or stopped. */
+  /** Null before the task is started, and after it is stopped. */
   #timer: Timer | null = null;
 
   constructor(everyMs: number, clock: Pick<Clock, "nowMs">, work: () => void) {
@@ -20,7 +28,7 @@ export class Chore {
     this.#work = work;
   }
 
-  /** Does it now, and from now on. */
+  /** Runs the task now, and periodically from now on. */
   start(): void {
     this.stop();
     this.#doneAtMs = this.#clock.nowMs();
@@ -28,7 +36,7 @@ export class Chore {
     this.#work();
   }
 
-  /** Does it if it is due. */
+  /** Runs the task if it is started and due. */
   offer(): void {
     if (this.#timer !== null && this.#clock.nowMs() - this.#doneAtMs >= this.everyMs * DUE_SHARE)
       this.start();

@@ -1,20 +1,29 @@
-/** The TCP connection of one of PostgreSQL's processes, as the kernel has it. It takes no session and no disk. */
+/**
+ * Inspects, closes or keeps open the TCP connection of a PostgreSQL process, through the kernel. This needs
+ * no SQL session and no disk access.
+ */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { isGoneOrHidden } from "../../system/own-processes.ts";
 import { endConnectionOf, keepOpen } from "./libc.ts";
 
 export interface ClientSocket {
-  /** Bytes that the other host has not acknowledged. */
+  /** The number of queued bytes that the other host has not acknowledged. */
   readonly unsentBytes: number;
-  /** For about how long the other host has answered no packet. */
+  /** Roughly how long the other host has not answered any packet. */
   readonly muteMs: number;
 }
 
 const TICK_MS = 10;
-/** As `tcp_keepalives_interval` of a member's stream. */
+/**
+ * The time between two TCP keepalive probes. It equals `tcp_keepalives_interval` of a member's replication
+ * connection.
+ */
 const PROBE_MS = 1_000;
 
-/** Null: the process is gone, or has no such connection. */
+/**
+ * Returns the state of the process's TCP connection. Returns null if the process has exited, or has no TCP
+ * connection.
+ */
 export function clientSocketOf(pid: number): ClientSocket | null {
   const inodes = new Set(socketsOf(pid).map(({ inode }) => inode));
   for (const table of ["tcp", "tcp6"]) {
@@ -28,15 +37,20 @@ export function clientSocketOf(pid: number): ClientSocket | null {
 }
 
 /**
- * Closes the TCP connections of a process without a signal to it. Its other sockets are left, because they may be shared with the postmaster.
+ * Closes the TCP connections of a process without sending it a signal. Its other sockets stay open, because
+ * they may be shared with the postmaster.
  *
- * @returns false if it has none, or the kernel does not hand them out.
+ * @returns false if the process has no TCP connection, or if the kernel does not allow copying its
+ * descriptors.
  */
 export function closeConnectionsOf(pid: number): boolean {
   return socketsOf(pid).filter(({ descriptor }) => endConnectionOf(pid, descriptor)).length > 0;
 }
 
-/** Lets the connections of a process outlive it for a while. @returns false if the kernel does not hand them out. */
+/**
+ * Keeps the connections of a process open for `durationMs`, even if the process exits.
+ * @returns false if the process has no socket, or if the kernel does not allow copying its descriptors.
+ */
 export function keepConnectionsOf(pid: number, durationMs: number): boolean {
   const sockets = socketsOf(pid);
   return sockets.length > 0 && sockets.every(({ descriptor }) => keepOpen(pid, descriptor, durationMs));
@@ -50,7 +64,7 @@ export function openFilesOf(pid: number): readonly { readonly descriptor: number
   }));
 }
 
-/** All its sockets, whatever their family. */
+/** Returns all sockets of a process, whatever their address family. */
 function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
   return openFilesOf(pid).flatMap(({ descriptor, path }) => {
     const inode = /^socket:\[(\d+)\]$/.exec(path)?.[1];
@@ -58,7 +72,11 @@ function socketsOf(pid: number): readonly { readonly descriptor: number; readonl
   });
 }
 
-/** @param table as in proc_net_tcp of the kernel's documentation. */
+/**
+ * Finds the connection that has one of these inodes.
+ * @param table the text of `/proc/net/tcp` or `tcp6`, as described in `proc_net_tcp` of the kernel's
+ * documentation.
+ */
 export function findSocket(table: string, inodes: ReadonlySet<string>): ClientSocket | null {
   for (const line of table.split("\n")) {
     const [, , , , queues = "", timer = "", retransmits = "", , probes, inode = "", , , rto] = line
@@ -66,14 +84,18 @@ export function findSocket(table: string, inodes: ReadonlySet<string>): ClientSo
       .split(/\s+/);
     if (!inodes.has(inode)) continue;
     const dueMs = Number.parseInt(timer.slice(3), 16) * TICK_MS;
-    // Each try waits twice as long as the one before, so all earlier ones together took about as long as the present one does.
+    // Each retransmission waits twice as long as the one before, so all earlier ones together took about as
+    // long as the current timeout (`rto`).
     const triedMs = Number.parseInt(retransmits, 16) > 0 ? 2 * Number(rto) * TICK_MS - dueMs : 0;
     return { unsentBytes: Number.parseInt(queues, 16), muteMs: Math.max(triedMs, Number(probes) * PROBE_MS) };
   }
   return null;
 }
 
-/** A process may end, or close a file, at any moment; and not every kernel has IPv6. */
+/**
+ * Returns `nothing` if the file in `/proc` is gone or hidden. A process may exit or close a file at any
+ * moment, and not every kernel has IPv6.
+ */
 function orNothing<T>(read: () => T, nothing: T): T {
   try {
     return read();

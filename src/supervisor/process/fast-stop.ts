@@ -1,6 +1,12 @@
 /**
- * Follows a fast stop through PostgreSQL's steps: the sessions end, the checkpoint is written, the standbys confirm it. Only the step that
- * the stop waits for counts as its advance. So nothing that merely keeps busy holds it, such as an archiver with a backlog.
+ * Follows a fast shutdown of PostgreSQL, and decides how long it may take. The shutdown has three steps:
+ * 1. The sessions exit.
+ * 2. The checkpointer writes the shutdown checkpoint.
+ * 3. The standbys confirm that they have received the checkpoint.
+ *
+ * Only progress in the step that the shutdown is waiting for extends the time limit. So a process that is
+ * merely busy, such as an archiver with a backlog, does not prolong the shutdown. WAL senders that hold the
+ * shutdown up are terminated, which keeps the shutdown clean.
  */
 import { statSync } from "node:fs";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
@@ -20,11 +26,18 @@ import { processTitle } from "./process-table.ts";
 
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
 const PAGE_BYTES = 8_192;
-/** Decoding also reads pages of catalogs. A sender that only waits reads this much in some hundredths of a second. */
+/**
+ * An allowance for the catalog pages that logical decoding reads besides WAL. A WAL sender that only waits
+ * for its consumer's confirmation reads this amount within some hundredths of a second.
+ */
 const CATALOG_BYTES_MAX = 64 * 1024 * 1024;
-/** So long a consumer has to read what was sent. A shutdown that waits for it gives it less. */
+/**
+ * How long a logical consumer's connection stays open when its WAL sender is terminated, so that the consumer
+ * can read what was sent. A shutdown that waits for the consumer gives it less time.
+ */
 const READING_MS = 10_000;
 
+/** A WAL sender's counters of bytes read and of read calls, with the WAL segment that it had open. */
 interface Reading {
   readonly segment: string;
   readonly bytes: number;
@@ -32,62 +45,96 @@ interface Reading {
 }
 
 export interface StopLimit {
-  /** How long the stop may take; with `whileAdvancing`, how long it may stand still. */
+  /** How long the shutdown may take. With `whileAdvancing`, this is how long it may go without progress. */
   readonly deadlineMs: number;
   readonly whileAdvancing?: true | undefined;
-  /** With `whileAdvancing`: a session that still works counts as an advance. For a stop whose clean end is worth more than a short pause. */
+  /**
+   * Only with `whileAdvancing`: if set, the work that a session still does is progress. This is for a stop
+   * where a clean shutdown matters more than a short downtime.
+   */
   readonly awaitsSessions?: true | undefined;
-  /** With `awaitsSessions`: an end by force would empty unlogged tables, so a session that stands still counts too. */
+  /**
+   * Only with `awaitsSessions`: returns whether a forced stop would empty unlogged tables. If so, even a
+   * session that makes no progress extends the time limit.
+   */
   readonly hasRowsAtStake?: (() => boolean) | undefined;
-  /** With `whileAdvancing`, for the end of a host: until its checkpoint is written it gets this time, however long it stands still. */
+  /**
+   * Only with `whileAdvancing`, for the shutdown of a host: the time that PostgreSQL gets to write its
+   * shutdown checkpoint, even without progress.
+   */
   readonly cleanWithinMs?: number | undefined;
-  /** A logical consumer that has every change still gets the stop's time to confirm them, as `pg_upgrade` and the end of a host need. */
+  /**
+   * If set, a logical consumer that was sent every change still gets the shutdown's time to confirm the
+   * changes. `pg_upgrade` and the shutdown of a host need this.
+   */
   readonly awaitsConsumers?: true | undefined;
 }
 
 export interface FastStopOptions extends StopLimit {
   readonly headway: HeadwayWatch | null;
-  /** Null: it was gone too soon to ask. */
+  /** Null if the postmaster exited before it could be identified. */
   readonly postmaster: OwnProcess | null;
   readonly hasShutDown: () => boolean;
   /** Called once, when `hasSentAll` becomes true. */
   readonly onSentAll?: (() => void) | undefined;
 }
 
-/** How long a standby may take to confirm the last byte. */
+/** How long a standby may take to confirm the last byte of WAL, once the shutdown checkpoint is written. */
 const SENDERS_GRACE_MS = 400;
+/** How long a WAL sender with a full socket may make no progress before it is terminated. */
 const SENDER_STUCK_MS = 1_000;
-/** Linux gives a connection no smaller buffer. */
+/**
+ * The number of unacknowledged bytes from which a socket is treated as full. Linux gives no connection a
+ * smaller send buffer.
+ */
 const FULL_SOCKET_BYTES_MIN = 16 * 1024;
-/** For the checkpoint to begin, once the senders that held it up are ended. */
+/**
+ * The extra time for the shutdown checkpoint to start, after the WAL senders that held it up were terminated.
+ */
 const RELEASED_MS = 1_000;
-/** A query may take no signal for hours. `pg_ctl` waits as long as this. */
+/**
+ * The longest wait for sessions to exit, which is also how long `pg_ctl` waits. A query may ignore signals
+ * for hours.
+ */
 const SESSIONS_MS_MAX = 60_000;
-/** These outlive the sessions. */
+/** Matches the titles of the processes that keep running after the sessions have exited. */
 const LATE_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
 
 interface Sender extends OwnProcess {
   readonly title: string;
 }
 
+/**
+ * The state of one fast shutdown. Its owner calls `glance` and `look` until the postmaster has exited or
+ * `untilMs` has passed.
+ */
 export class FastStop {
   readonly #options: FastStopOptions;
   readonly #beganAtMs: number;
   #untilMs: number;
   #writtenAtMs: number | null = null;
-  /** Those that the first look found, and that have not ended. Later ones are only refused. */
+  /**
+   * The process ids of the sessions that the first check found, and that have not exited. Later processes are
+   * ignored, because they only refuse new connections.
+   */
   #sessions: ReadonlySet<number> | null = null;
   readonly #sent = new Map<number, { readonly sign: string; readonly sinceMs: number }>();
   readonly #consumers = new Map<number, ConsumerWatch>();
-  /** The members' senders of the last look that were left to run. */
+  /** The process ids of the members' WAL senders that the last check left running. */
   #spared: readonly number[];
   #hasStandbyConfirmed = false;
   #hasSentAll = false;
   #commitsNoMore = false;
-  /** The consumers' senders that were told to end. Null: they may still finish. */
+  /**
+   * The process ids of the consumers' WAL senders that `#release` has terminated. Null while the consumers
+   * may still finish by themselves.
+   */
   #released: ReadonlySet<number> | null = null;
 
-  /** Before the signal: a standby may have confirmed everything by the first look. */
+  /**
+   * Must be called before the postmaster is signalled, because a standby may have confirmed everything, and
+   * its WAL sender may have exited, by the first check.
+   */
   constructor(options: FastStopOptions, nowMs: number) {
     const { postmaster, whileAdvancing } = options;
     const pids = postmaster !== null && whileAdvancing ? (childIdsOf(postmaster.pid) ?? []) : [];
@@ -97,18 +144,24 @@ export class FastStop {
     this.#untilMs = nowMs + options.deadlineMs;
   }
 
-  /** When it is given up, unless it advances before. */
+  /** The time at which the fast shutdown is given up, unless it makes progress before then. */
   get untilMs(): number {
     const { cleanWithinMs = 0 } = this.#options;
     return this.isWritten ? this.#untilMs : Math.max(this.#untilMs, this.#beganAtMs + cleanWithinMs);
   }
 
-  /** At the end of a host: every process that could commit has ended, and the postmaster starts no other. */
+  /**
+   * True once every process that could commit has exited, and the postmaster starts no new one. It is
+   * determined only for the shutdown of a host.
+   */
   get commitsNoMore(): boolean {
     return this.#commitsNoMore;
   }
 
-  /** As in `Headway`. Only with `whileAdvancing`. */
+  /**
+   * True once the shutdown checkpoint is written and the WAL senders of all members have exited. It is
+   * determined only with `whileAdvancing`.
+   */
   get hasSentAll(): boolean {
     return this.#hasSentAll;
   }
@@ -118,8 +171,10 @@ export class FastStop {
   }
 
   /**
-   * Cheap enough for every few milliseconds. Once the checkpoint is written, the members' senders are told to send the rest and end. Up to
-   * PostgreSQL 17 the postmaster gives that signal only after the checkpointer has unmapped all the buffers that it wrote.
+   * Checks whether the shutdown checkpoint is written, and is cheap enough to run every few milliseconds.
+   * Once the checkpoint is written, it signals the members' WAL senders to send the remaining WAL and exit.
+   * Up to PostgreSQL 17, the postmaster sends that signal only after the checkpointer has unmapped all the
+   * buffers that it wrote.
    */
   glance(nowMs: number): void {
     const { postmaster, hasShutDown, cleanWithinMs, deadlineMs } = this.#options;
@@ -138,14 +193,18 @@ export class FastStop {
     const { postmaster, whileAdvancing, onSentAll } = this.#options;
     if (this.#hasSentAll || whileAdvancing !== true || postmaster === null) return;
     const isSender = (pid: number) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE);
-    // The list of children may miss one while others end.
+    // The kernel's list of children may miss a process while others exit, so the known WAL senders are
+    // checked as well.
     if (this.#spared.some(isSender) || postgresChildrenOf(postmaster).some(({ pid }) => isSender(pid)))
       return;
     this.#hasSentAll = true;
     onSentAll?.();
   }
 
-  /** @returns whether it has got more time. */
+  /**
+   * Checks the progress of the shutdown, and terminates the WAL senders that hold it up.
+   * @returns whether the time limit was extended.
+   */
   look(nowMs: number): boolean {
     const { postmaster, headway, whileAdvancing, awaitsSessions, hasRowsAtStake, deadlineMs } = this.#options;
     this.glance(nowMs);
@@ -169,7 +228,8 @@ export class FastStop {
     else if (isPatient)
       headway.lookAtEnding([...sessions, ...senders.filter(({ pid }) => this.#released?.has(pid))], nowMs);
     this.#sessions = new Set(sessions.map(({ pid }) => pid));
-    // Before that the checkpointer may be at a timed checkpoint, for minutes.
+    // While sessions remain, the checkpointer's work is not the shutdown's progress: it may be busy with a
+    // timed checkpoint for minutes.
     if (sessions.length === 0 && !this.isWritten) headway.look("checkpoint", nowMs);
     const before = this.#untilMs;
     this.#untilMs = Math.max(before, (headway.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs);
@@ -179,11 +239,13 @@ export class FastStop {
   }
 
   /**
-   * A fast stop ends once each standby has confirmed everything. One that is frozen never does, and would hold the stop up for
-   * `wal_sender_timeout`: once the shutdown's checkpoint is written, a sender that is still there after a while is ended. One whose
-   * socket is full holds up that checkpoint, too, and is ended once nothing leaves.
+   * Terminates the WAL senders that hold the shutdown up. A fast shutdown finishes only when each standby has
+   * confirmed all WAL. A frozen standby never does, and would delay the shutdown by `wal_sender_timeout`. So
+   * a sender that still runs `SENDERS_GRACE_MS` after the shutdown checkpoint is terminated. A sender with a
+   * full socket also holds up the checkpoint itself, and is terminated once no data leaves the socket.
    *
-   * @returns whether no standby has the checkpoint yet, and one is on its way there. Its sender is left to run.
+   * @returns true if the grace period is over and no standby has the checkpoint yet, but one is still
+   * receiving WAL. That standby's sender keeps running.
    */
   #endSenders(senders: readonly Sender[], nowMs: number): boolean {
     const hasEnded = (pid: number) => !senders.some((each) => each.pid === pid);
@@ -196,7 +258,8 @@ export class FastStop {
       const stillMs = Math.max(muteMs, this.#stillMs(sender.pid, unsentBytes, nowMs));
       const isOfMember = isOf(sender, REPLICATION_ROLE);
       const isNeeded = isAwaited && isOfMember && stillMs < SENDERS_GRACE_MS;
-      // Nothing leaves a consumer's socket while it works through its own buffer, so it has until `#release`.
+      // No data leaves a logical consumer's socket while the consumer works through its own buffer. So a full
+      // socket does not terminate its sender, which has time until `#release`.
       const mayBeReading = this.#options.whileAdvancing === true && isForeign(sender);
       const isToEnd = (isOver && !isNeeded) || (isFull && !mayBeReading && stillMs >= SENDER_STUCK_MS);
       if (isToEnd) signalOwn(sender, "SIGTERM");
@@ -206,7 +269,11 @@ export class FastStop {
     return isOver && spared.length > 0;
   }
 
-  /** PostgreSQL begins the checkpoint only when each consumer has confirmed its last change, and many confirm only every few seconds. */
+  /**
+   * Terminates the WAL senders of logical consumers that were sent every change. PostgreSQL starts the
+   * shutdown checkpoint only when each consumer has confirmed its last change, and many consumers confirm
+   * only every few seconds.
+   */
   #endServedConsumers(senders: readonly Sender[]): void {
     for (const sender of senders.filter(isForeign)) {
       const watch = this.#consumers.get(sender.pid) ?? new ConsumerWatch(sender.pid);
@@ -215,17 +282,19 @@ export class FastStop {
     }
   }
 
-  /** For how long a sender has read no WAL, and nothing has left its socket. */
+  /** Returns how long a WAL sender has read no WAL, while no data has left its socket. */
   #stillMs(pid: number, unsentBytes: number, nowMs: number): number {
-    // Each signal that wakes it is a small read.
+    // Each signal that wakes the sender causes a small read, so the count of bytes is rounded down.
     const sign = `${unsentBytes} ${Math.floor(bytesMovedBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
     if (this.#sent.get(pid)?.sign !== sign) this.#sent.set(pid, { sign, sinceMs: nowMs });
     return nowMs - (this.#sent.get(pid)?.sinceMs ?? nowMs);
   }
 
   /**
-   * The checkpoint does not begin before each logical consumer has everything. An immediate stop would end their senders, too, and cost a crash
-   * recovery. @returns whether any was ended.
+   * Terminates the WAL senders of all outside consumers, at most once and only before the shutdown checkpoint
+   * is written. That checkpoint does not start until each logical consumer has every change. An immediate
+   * shutdown would terminate these senders too, and would cost a crash recovery.
+   * @returns whether any sender was terminated.
    */
   #release(senders: readonly Sender[]): boolean {
     if (this.#released !== null || this.isWritten) return false;
@@ -240,28 +309,40 @@ function isOf({ title }: Pick<Sender, "title">, role: string): boolean {
   return title.includes(`: walsender ${role} `);
 }
 
+/** Checks whether a WAL sender serves an outside consumer, and neither a member nor the other site. */
 function isForeign(sender: Sender): boolean {
   return !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE);
 }
 
-/** The background writer counts as a session, and ends only with them. Another's sender may run SQL. */
+/**
+ * Checks whether no remaining process can commit. The background writer is treated as a session, and exits
+ * only when the sessions do. The WAL sender of an outside consumer may run SQL, and so may commit.
+ */
 function isPastCommits(processes: readonly Sender[]): boolean {
   const mayCommit = (each: Sender) =>
     each.title.includes(": walsender ") ? isForeign(each) : isSession(each.title);
   return processes.some(({ title }) => WORKER_TITLES.checkpoint.test(title)) && !processes.some(mayCommit);
 }
 
-/** Or any other process that has to end before the checkpoint begins. */
+/**
+ * Checks whether the title is that of a session, or of any other process that must exit before the shutdown
+ * checkpoint starts.
+ */
 function isSession(title: string): boolean {
   return !LATE_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
 }
 
-// Tells in a shutdown that a logical consumer was sent every change, although it has not confirmed them. No session can ask by then.
+// During a shutdown no SQL session can ask for a logical consumer's position. So the behaviour of its WAL
+// sender has to show that the consumer was sent every change, although it has not confirmed them.
 //
-// A quiet sender is no evidence: it may be decoding, or waiting for a standby or for room in its socket. But a sender that has sent the last
-// change of a shutdown does not sleep. It opens the last WAL segment and reads one page of it, again and again, until the consumer confirms.
+// A quiet sender is no evidence: it may be decoding, or waiting for a standby or for free space in its
+// socket. But a sender that has sent the last change before a shutdown does not sleep. It opens the last WAL
+// segment and reads one page of it, again and again, until the consumer confirms.
 
-/** Watches one WAL sender. Where the signs are missing, it says no, and the consumer gets the shutdown's whole time. */
+/**
+ * Watches one logical WAL sender for that repeated reading. Without this evidence the sender is left running,
+ * and the consumer gets the full time of the shutdown.
+ */
 class ConsumerWatch {
   readonly #pid: number;
   #since: Reading | null = null;
@@ -272,10 +353,11 @@ class ConsumerWatch {
   }
 
   /**
-   * Adds a look. Nothing shows whether the consumer has read what was sent, and once its connection is closed, its next status message
-   * fails, and its driver drops the rest. So the connection is kept open beyond the sender's end.
+   * Samples the WAL sender once more. Nothing shows whether the consumer has read what was sent. Once the
+   * connection is closed, the consumer's next status message fails, and its driver drops the unread data. So
+   * the connection is kept open after the sender has exited.
    *
-   * @returns true once, when the sender may be ended.
+   * @returns true at most once, when the sender may be terminated.
    */
   release(): boolean {
     if (this.#hasSentAll) return false;
@@ -283,7 +365,10 @@ class ConsumerWatch {
     return this.#hasSentAll && keepConnectionsOf(this.#pid, READING_MS);
   }
 
-  /** The sender has read far more than its one segment holds, in whole pages. Changes that were spilled to disk are read in other sizes. */
+  /**
+   * Checks whether the sender has read far more than its open WAL segment holds, and has read it in whole
+   * pages. Changes that were spilled to disk are read in other sizes.
+   */
   #isRereading(): boolean {
     const io = readProcess(this.#pid, "io") ?? "";
     const segment = this.#openSegment();
@@ -297,7 +382,10 @@ class ConsumerWatch {
     return isInPages && bytes > segmentBytes + CATALOG_BYTES_MAX;
   }
 
-  /** The segment is closed between two reads, so it takes a few tries to see it. */
+  /**
+   * Returns the path of the WAL segment that the sender has open. The sender closes the segment between two
+   * reads, so finding it takes a few attempts.
+   */
   #openSegment(): string | undefined {
     for (let tries = 0; tries < 10; tries += 1) {
       const segment = openFilesOf(this.#pid).find(({ path }) => WAL_SEGMENT.test(path))?.path;

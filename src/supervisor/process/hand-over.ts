@@ -4,15 +4,20 @@ import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.t
 import type { StateLock } from "../state-directory.ts";
 import { whyBusy } from "./successor.ts";
 
-/** How long the next supervisor may take to get the lock that it waits for. */
+/**
+ * How long the next supervisor may take to acquire the released lock, before this supervisor takes the lock
+ * back.
+ */
 const TAKES_MS_MAX = 5_000;
 const POLL_MS = 10;
 
 /**
- * How this supervisor gives its place to the next one, and takes it back if that fails.
+ * The old supervisor's side of its replacement. It hands the lock of the data directory over to the next
+ * supervisor, and takes the lock back if that one fails.
  *
- * Only one process may record pledges, because each knows only its own. So the place is given up only while nothing runs, and from then
- * on nothing starts here (F3).
+ * Only one process may record pledges, because each process knows only the pledges that it recorded. So the
+ * handover is granted only while no work runs, and from then on this supervisor starts no work (invariant F3
+ * in `roadmap/0002-failover.md`).
  */
 export class HandOver {
   readonly #lock: StateLock;
@@ -26,12 +31,15 @@ export class HandOver {
     this.#clock = clock;
   }
 
-  /** Resolves when the next supervisor was told that it can take over. */
+  /** Resolves when the answer that allows the next supervisor to take over has been sent. */
   get granted(): Promise<"granted"> {
     return this.#granted.promise;
   }
 
-  /** Carries out a request. Meanwhile the place is not given up. */
+  /**
+   * Carries out a request, or refuses it if the handover is already granted. No handover is granted while a
+   * request runs, unless the request is interruptible.
+   */
   async during(
     { kind }: SupervisorRequest,
     carryOut: () => Promise<SupervisorResponse>,
@@ -46,7 +54,10 @@ export class HandOver {
     }
   }
 
-  /** @param seen the present state. */
+  /**
+   * Answers the next supervisor's `hand-over` request, and grants the handover if no work runs.
+   * @param seen the response with this supervisor's current report.
+   */
   answer(seen: SupervisorResponse): SupervisorResponse {
     if (!seen.ok) return seen;
     const why = this.#underWay > 0 ? "it is replaced once its current requests are done" : whyBusy(seen.look);
@@ -55,16 +66,17 @@ export class HandOver {
     return seen;
   }
 
-  /** The answer was sent. */
+  /** Must be called after the answer to the `hand-over` request has been sent. */
   answered(): void {
     if (this.#isGranted) this.#granted.resolve("granted");
   }
 
   /**
-   * Releases the lock. The next supervisor ends this process once it answers. This resolves if that one crashed before, or never came:
-   * then this process has the lock again, and all files are unchanged.
+   * Releases the lock and waits. The next supervisor normally kills this process as soon as it serves
+   * requests itself. The promise resolves only if the next supervisor crashed before that, or never took the
+   * lock. This process then has the lock again, and all files are unchanged.
    *
-   * @param meanwhile called often.
+   * @param meanwhile is called at each poll of the lock.
    */
   async untilNeeded(meanwhile: () => void): Promise<void> {
     const untilMs = this.#clock.nowMs() + TAKES_MS_MAX;

@@ -1,43 +1,64 @@
 /**
- * The one measure of "PostgreSQL advances". It reads the kernel's counters of the process that does the work, so it needs no session, and a
- * server that starts or shuts down gives none. PostgreSQL's processes wait by polling, so a counter that moves is not enough.
+ * The single measure of whether PostgreSQL makes progress in a checkpoint, a recovery or a shutdown. It reads
+ * the kernel's counters of the process that does the work. So it needs no SQL session, which a server that is
+ * starting or shutting down would refuse.
+ *
+ * PostgreSQL's processes wait by polling, so a counter that merely changes is no evidence of progress.
  */
 import type { DiskStatus } from "../../cluster/observation.ts";
 import type { WatchedWork } from "../../cluster/status/headway.ts";
 import { type OwnProcess, postgresChildrenOf, readProcess } from "../../system/own-processes.ts";
 import { isSameProcess, processTitle } from "./process-table.ts";
 
-/** Also with `update_process_title = off`. A session's title has its role, database and client in that place. */
+/**
+ * The title of the process that does each kind of work. The patterns also match with `update_process_title =
+ * off`. They match no session, whose title has its role, database and client at that position.
+ */
 export const WORKER_TITLES: Readonly<Record<WatchedWork, RegExp>> = {
   checkpoint: /^postgres: (?:\S+: )?checkpointer(?: performing .*)?$/,
   recovery: /^postgres: (?:\S+: )?startup(?: (?:recovering|waiting)\b.*)?$/,
 };
 
+/** The kernel's state and counters of a process at one moment. */
 export interface Sample {
   readonly atMs: number;
-  /** The kernel's letter. `R`: it runs or wants to. `S`: it sleeps. `D`: it waits for a disk. */
+  /**
+   * The kernel's letter for the process's state: `R` if it runs or is ready to run, `S` if it sleeps, and `D`
+   * if it waits for a disk.
+   */
   readonly state: string;
-  /** Read and written. */
+  /** The total number of bytes that the process has read and written. */
   readonly bytes: number;
-  /** How often it has begun to wait for anything. */
+  /** How often the process has started to wait for anything (its voluntary context switches). */
   readonly waits: number;
 }
 
-/** A process that polls for WAL reads a few pages each time. This is 1 MB a second. */
+/**
+ * The rate of reading and writing that is progress by itself, 1 MB a second. A process that polls for WAL
+ * reads a few pages each time, which must not be taken for progress.
+ */
 const BYTES_PER_MS_MIN = 1_000;
 /**
- * One call may sync a file of 1 GB, or sort all buffers, and no counter moves meanwhile. The limit is for a disk that is not tested, such as a
- * tablespace's, and for a process that spins.
+ * The longest time for which a process is believed to work although none of its counters changes. One call
+ * may sync a file of 1 GB, or sort all buffers. The limit catches a process that spins, and a hanging disk
+ * that the supervisor does not test, such as a tablespace's.
  */
 const ONE_STEP_MS_MAX = 60_000;
-/** A disk whose test has waited for so long excuses no wait. */
+/**
+ * A disk is treated as stalled once the supervisor's test of it has been pending for this long. A process's
+ * unchanged wait for a disk is then no progress.
+ */
 const STALLED_MS = 1_000;
-/** Samples that are closer say nothing: a process that polls would seem never to sleep. */
+/**
+ * The least time between two samples. With closer samples, a process that polls would seem never to sleep.
+ */
 const SAMPLE_MS_MIN = 100;
 
 /**
- * @param stepMs for how long no counter has moved.
- * @param doDisksWork a wait that has not ended since `before` may be work.
+ * Checks whether a process has made progress between two samples.
+ * @param stepMs how long no counter of the process has changed.
+ * @param doDisksWork whether the disks respond, so that a wait for a disk that has lasted since `before` may
+ * be work.
  */
 export function hasAdvanced(before: Sample, now: Sample, stepMs: number, doDisksWork: boolean): boolean {
   if (stepMs >= ONE_STEP_MS_MAX) return false;
@@ -45,11 +66,11 @@ export function hasAdvanced(before: Sample, now: Sample, stepMs: number, doDisks
   const hasWaitedAnew = now.waits !== before.waits;
   if (now.state === "S") return false;
   if (now.state === "R") return before.state === "R" ? !hasWaitedAnew : before.state === "D";
-  // Syncs of many files show only as many waits.
+  // A process that syncs many files shows that only by a growing number of waits.
   return hasWaitedAnew || (now.state === "D" && doDisksWork);
 }
 
-/** Of one server. It costs nothing between two looks. */
+/** Watches the progress of one PostgreSQL server. It has no timer, so it costs nothing between two calls. */
 export class HeadwayWatch {
   readonly #postmaster: OwnProcess;
   readonly #disks: () => readonly DiskStatus[];
@@ -67,16 +88,20 @@ export class HeadwayWatch {
     this.#disks = disks;
   }
 
-  /** Null: it was never seen to. */
+  /** The time of the last observed progress. Null if none was observed yet. */
   get advancedAtMs(): number | null {
     return this.#advancedAtMs;
   }
 
-  /** For an advance that no counter shows, such as a session that has ended. */
+  /** Records progress. Callers use this for progress that no counter shows, such as the exit of a session. */
   note(nowMs: number): void {
     this.#advancedAtMs = nowMs;
   }
 
+  /**
+   * Samples the process that does this kind of work, and records progress if it has made any since the
+   * previous sample.
+   */
   look(work: WatchedWork, nowMs: number): void {
     const known = this.#last;
     const last =
@@ -92,7 +117,10 @@ export class HeadwayWatch {
       this.note(nowMs);
   }
 
-  /** Processes that were told to end may first have to finish a computation, or remove their files. The caller limits the time for that. */
+  /**
+   * Samples processes that were signalled to exit, and records their progress. They may first have to finish
+   * a computation, or remove their files. The caller limits the time for that.
+   */
   lookAtEnding(processes: readonly OwnProcess[], nowMs: number): void {
     const earlier = this.#ending;
     this.#ending = new Map(processes.map(({ pid }) => [pid, sampleOf(pid, nowMs)]));
@@ -114,7 +142,7 @@ export class HeadwayWatch {
   }
 }
 
-/** Null: the process has ended. */
+/** Returns null if the process has exited. */
 function sampleOf(pid: number, atMs: number): Sample | null {
   const status = readProcess(pid, "status");
   const state = /^State:\s*(\S)/m.exec(status ?? "")?.[1];
@@ -123,7 +151,8 @@ function sampleOf(pid: number, atMs: number): Sample | null {
 }
 
 /**
- * What a process has read from files and written to them. 0 where the kernel does not count. Only its thread's counters leave out its
+ * Returns the number of bytes that a process has read from files and written to them, or 0 if the kernel does
+ * not count them. It reads the counters of the main thread, because those of the process include its
  * children, such as a `restore_command` that fetches the same file again and again.
  */
 export function bytesMovedBy(pid: number): number {
@@ -131,7 +160,7 @@ export function bytesMovedBy(pid: number): number {
   return counter(io, "rchar") + counter(io, "wchar");
 }
 
-/** A number in a file of `/proc` that has lines like `name: 12`. 0 if it is missing. */
+/** Returns a number from a `/proc` file that has lines like `name: 12`, or 0 if the line is missing. */
 export function counter(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(text)?.[1] ?? 0);
 }

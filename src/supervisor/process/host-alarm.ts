@@ -1,10 +1,19 @@
-/** The runtime's timers stand still while the host is suspended, and a lease does not. */
+/**
+ * An alarm that keeps counting while the host is suspended. The runtime's timers stop during a suspension,
+ * but a lease continues to run out.
+ */
 import { openAlarm, setAlarm } from "./libc.ts";
 
-/** A shorter wait is left to the runtime. Where the kernel's alarm cannot be had, no wait is longer. */
+/**
+ * A wait up to this length uses only the runtime's timer. If the kernel's alarm is unavailable, longer waits
+ * are cut to this length.
+ */
 const SHORT_MS = 100;
 
-/** Rings by the host's own time, also at once after a suspension. It may ring early, or twice: whoever is woken looks at the time. */
+/**
+ * Calls its callback by the host's `CLOCK_BOOTTIME`, and so at once after a suspension in which the time has
+ * passed. The call may come early, or twice, so the callback must check the time.
+ */
 export class HostAlarm {
   readonly #ring: () => void;
   #timer: Timer | undefined;
@@ -15,7 +24,7 @@ export class HostAlarm {
     this.#ring = ring;
   }
 
-  /** Replaces what was set before. */
+  /** Sets the alarm, and replaces any earlier setting. */
   setIn(delayMs: number): void {
     clearTimeout(this.#timer);
     if (delayMs > SHORT_MS && !this.#isRefused) this.#kernel ??= this.#open();
@@ -30,7 +39,10 @@ export class HostAlarm {
     kernel?.socket?.close();
   }
 
-  /** As in `process-end.ts`: the runtime takes the descriptor for a socket, and closes it when it becomes readable. */
+  /**
+   * Opens the kernel's alarm. As in `process-end.ts`, the descriptor is given to the runtime as a socket, and
+   * the runtime closes it when it becomes readable.
+   */
   #open(): { readonly fd: number } | null {
     const fd = openAlarm();
     if (fd === null) return null;

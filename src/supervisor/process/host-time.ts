@@ -2,7 +2,10 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { hostUptimeMs } from "./libc.ts";
 
-/** The host's own time: equal for all its processes, running during sleep, and impossible to set. */
+/**
+ * The host's monotonic time. It is the same for all processes of the host, keeps running while the host is
+ * suspended, and cannot be set.
+ */
 export interface HostTime {
   /** Identifies this boot of the host. */
   readonly bootId: string;
@@ -11,13 +14,17 @@ export interface HostTime {
 }
 
 const BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id";
-/** The distance between two boots in this time: 99 days, with 2^18 possible places, which still fits into a whole number. */
+/**
+ * Each boot's time starts at a multiple of this spacing, which is 99 days. With 2^18 possible starting
+ * points, every time is still a safe integer.
+ */
 const BOOT_SPACING_MS = 2 ** 33;
 const BOOT_PLACES = 2 ** 18;
 
 /**
- * The time of this boot. A stamp of another boot lies far in the past or the future, so it cannot extend a lease. Plain uptime would
- * start again, and a stamp of yesterday could look like one of today.
+ * Returns the clock of this boot. A timestamp of another boot lies far in the past or the future, so it
+ * cannot extend a lease. Plain uptime would start at zero again, and a timestamp of yesterday's boot could
+ * look like one of today's.
  */
 export function hostTime(): HostTime {
   const bootId = readFileSync(BOOT_ID_FILE, "utf8").trim();
@@ -25,7 +32,7 @@ export function hostTime(): HostTime {
   return { bootId, nowMs: () => Math.floor(offsetMs + hostUptimeMs()) };
 }
 
-/** The start of a boot's time. */
+/** Returns the value at which a boot's time starts, which is derived from a hash of the boot's id. */
 export function bootOffsetMs(bootId: string): number {
   const place = createHash("sha256").update(bootId).digest().readUInt32BE(0) % BOOT_PLACES;
   return place * BOOT_SPACING_MS;

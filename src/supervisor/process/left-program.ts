@@ -1,4 +1,7 @@
-/** Programs continue after their supervisor was killed. They work in the state directory, and a file there names them for the next one. */
+/**
+ * Finds and kills the programs that a killed supervisor has left running. Such programs work in the state
+ * directory, where a file records their process ids for the next supervisor.
+ */
 
 import { rmSync } from "node:fs";
 import { dirname } from "node:path";
@@ -17,24 +20,31 @@ import {
 import type { JobProgram } from "../../system/program.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 
-/** The program works in the directory of `file`, which names it. */
+/**
+ * Returns the options for running a job's program. The program works in the directory of `file`, and its
+ * process is recorded in that file.
+ */
 export function jobProgram(file: string, signal: AbortSignal, log: Log): JobProgram {
   return { directory: dirname(file), signal, onStarted: (pid) => noteProgram(file, pid, log) };
 }
 
-/** Names a program that was just started, in place of the one before. */
+/**
+ * Records the process of a program that has just started, and replaces the record of the previous program.
+ */
 export function noteProgram(file: string, pid: number, log: Log): void {
   try {
     writeWhole(file, JSON.stringify(childOf(pid)), 0o600);
   } catch (error) {
-    // The program runs already, and a removal is needed most when the disk is full.
+    // A failed record is only logged, because the program is already running. And a program that removes
+    // files is needed most when the disk is full.
     log.warn("supervisor.program.not-noted", { file, problem: messageOf(error) });
   }
 }
 
-/** The program that the file names, if it or one of its children still runs. */
+/** Returns the process that the file records, if that process or one of its children still runs. */
 export function notedProgram(file: string, log: Log): StartedProcess | null {
-  // Written atomically. Only a crash of the host damages it, which also ends all programs.
+  // The file is written atomically. Only a crash of the host can damage it, and such a crash also ends all
+  // programs.
   const { pid, startTicks } =
     readJsonOrWarn<Partial<StartedProcess>>(file, log, "no program of ours runs") ?? {};
   const directory = directoryId(dirname(file));
@@ -42,14 +52,21 @@ export function notedProgram(file: string, log: Log): StartedProcess | null {
   return hasGroupIn(directory, pid) ? { pid, startTicks } : null;
 }
 
-/** Ends the program that the file names, with its children: `pg_basebackup` leaves one that receives WAL for ever. */
+/**
+ * Kills the program that the file records, together with its children, and removes the file. `pg_basebackup`
+ * would otherwise leave a child that receives WAL for ever.
+ */
 export function endLeftProgram(file: string, log: Log): void {
   const program = notedProgram(file, log);
   if (program !== null) killGroup(program);
   rmSync(file, { force: true });
 }
 
-/** Servers have sessions of their own, so they outlive the program that started them. @returns whether there were any. */
+/**
+ * Kills the PostgreSQL processes that work in these directories. A server runs in a Unix session of its own,
+ * so it outlives the program that started it.
+ * @returns whether there were any.
+ */
 export function killServersIn(directories: readonly string[]): boolean {
   const ids = directories.flatMap((each) => directoryId(each) ?? []);
   const servers = ids.flatMap((id) => allPostgresIn(id));

@@ -2,8 +2,9 @@ import { dlopen, FFIType, ptr, read } from "bun:ffi";
 import { closeSync, readdirSync, readlinkSync } from "node:fs";
 
 /**
- * The system calls that neither Bun nor Node offers: a lock that dies with its holder, a handle on a process that is not
- * our child, the burial of an orphan that became our child, datagrams over a Unix socket, and the kernel's cache of files.
+ * The system calls that neither Bun nor Node offers. They provide, among other things, a lock that is
+ * released when its holder exits, a handle on a process that is not our child, the reaping of an orphan that
+ * became our child, datagrams over a Unix socket, and a view of the kernel's page cache.
  */
 const SYMBOLS = {
   flock: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
@@ -43,13 +44,13 @@ const LIBRARIES = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1
 
 const LOCK_EX = 2;
 const LOCK_NB = 4;
-/** These have the same numbers on every architecture. */
+/** These two system calls have the same numbers on every architecture. */
 const SYS_PIDFD_OPEN = 434;
 const SYS_PIDFD_GETFD = 438;
 const POLLIN = 1;
 const POLLOUT = 4;
 const WNOHANG = 1;
-/** `__WNOTHREAD` of waitpid(2): not the children of other threads. */
+/** The flag `__WNOTHREAD` of `waitpid(2)`, which excludes the children of other threads. */
 const WNOTHREAD = 0x2000_0000;
 const CLOCK_BOOTTIME = 7;
 
@@ -67,19 +68,25 @@ function load(): ReturnType<typeof dlopen<typeof SYMBOLS>> {
   throw new Error(`the C library could not be loaded: ${failures.join("; ")}`);
 }
 
-/** So many bytes, at an address that is a multiple of their number. */
+/** Returns a buffer of `bytes` bytes, whose address is a multiple of `bytes`. */
 export function alignedBuffer(bytes: number): Buffer {
   const memory = Buffer.from(new ArrayBuffer(2 * bytes));
   const at = bytes - (ptr(memory) % bytes);
   return memory.subarray(at, at + bytes);
 }
 
-/** Takes an exclusive lock that ends with the file descriptor or the process. False: somebody else holds it. */
+/**
+ * Takes an exclusive lock, which is released when the file descriptor is closed or the process exits. Returns
+ * false if somebody else holds the lock.
+ */
 export function tryLock(fileDescriptor: number): boolean {
   return libc.symbols.flock(fileDescriptor, LOCK_EX | LOCK_NB) === 0;
 }
 
-/** A descriptor for the process, immune to reuse of its id. Null: no such process, or a kernel before 5.3. */
+/**
+ * Opens a descriptor for a process (a pidfd), which is not affected by a reuse of the process id. Returns
+ * null if there is no such process, or if the kernel is older than 5.3.
+ */
 export function openProcess(pid: number): number | null {
   const fileDescriptor = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_OPEN), BigInt(pid), 0n, 0n));
   return fileDescriptor >= 0 ? fileDescriptor : null;
@@ -88,7 +95,10 @@ export function openProcess(pid: number): number | null {
 const pollRequest = new DataView(new ArrayBuffer(8));
 const pollPointer = ptr(new Uint8Array(pollRequest.buffer));
 
-/** True once the process behind a descriptor of `openProcess` is gone. Does not wait; costs less than a microsecond. */
+/**
+ * Checks whether the process behind a descriptor from `openProcess` has exited. The call does not wait, and
+ * costs less than a microsecond.
+ */
 export function hasProcessEnded(fileDescriptor: number): boolean {
   pollRequest.setInt32(0, fileDescriptor, true);
   pollRequest.setInt16(4, POLLIN, true);
@@ -96,15 +106,18 @@ export function hasProcessEnded(fileDescriptor: number): boolean {
   return libc.symbols.poll(pollPointer, 1n, 0) === 1;
 }
 
-/** True once nobody can read what is written to a pipe or a socket. Does not wait. */
+/** Checks whether the reading end of a pipe or a socket is closed. The call does not wait. */
 export function hasNoReader(fileDescriptor: number): boolean {
   pollRequest.setInt32(0, fileDescriptor, true);
-  // Errors and hang-ups are told without being asked for.
+  // No events are requested, because `poll` always reports errors and hang-ups.
   pollRequest.setInt32(4, 0, true);
   return libc.symbols.poll(pollPointer, 1n, 0) === 1;
 }
 
-/** True once a write would not wait: there is room, or it would fail. */
+/**
+ * Waits up to `waitMsMax`, and returns true once a write would not block, because the buffer has free space
+ * or because the write would fail.
+ */
 export function isWritable(fileDescriptor: number, waitMsMax: number): boolean {
   pollRequest.setInt32(0, fileDescriptor, true);
   pollRequest.setInt32(4, POLLOUT, true);
@@ -114,8 +127,8 @@ export function isWritable(fileDescriptor: number, waitMsMax: number): boolean {
 const timespec = new BigInt64Array(2);
 
 /**
- * Milliseconds since this host booted, sleep included: one time for every process on it, which no wall clock's setting moves
- * (`CLOCK_BOOTTIME`).
+ * Returns the milliseconds since this host booted, including suspensions (`CLOCK_BOOTTIME`). The value is the
+ * same for every process on the host, and setting the wall clock does not change it.
  */
 export function hostUptimeMs(): number {
   if (libc.symbols.clock_gettime(CLOCK_BOOTTIME, ptr(timespec)) !== 0)
@@ -127,24 +140,37 @@ export function hostUptimeMs(): number {
 const TFD_CLOEXEC = 0o2000000;
 const itimerspec = new BigInt64Array(4);
 
-/** A descriptor that becomes readable at the time of `setAlarm`, by the clock of `hostUptimeMs`. Null: none is to be had. */
+/**
+ * Opens a timer descriptor that becomes readable at the time given to `setAlarm`, by the clock of
+ * `hostUptimeMs`. Returns null if the kernel provides none.
+ */
 export function openAlarm(): number | null {
   const fileDescriptor = libc.symbols.timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
   return fileDescriptor >= 0 ? fileDescriptor : null;
 }
 
-/** @param delayMs 0: never. @returns whether it is set. */
+/**
+ * Sets the timer of a descriptor from `openAlarm`.
+ * @param delayMs the delay, or 0 to disarm the timer.
+ * @returns whether the call succeeded.
+ */
 export function setAlarm(fileDescriptor: number, delayMs: number): boolean {
   const wholeMs = BigInt(Math.ceil(delayMs));
   itimerspec.set([0n, 0n, wholeMs / 1_000n, (wholeMs % 1_000n) * 1_000_000n]);
   return libc.symbols.timerfd_settime(fileDescriptor, 0, ptr(itimerspec), null) === 0;
 }
 
-/** More than `struct timex` takes. All zero: nothing is to be set. */
+/**
+ * A buffer that is larger than `struct timex`. Filled with zeros, it makes `adjtimex` only read, and set
+ * nothing.
+ */
 const timex = new Uint8Array(512);
 const TIME_ERROR = 5;
 
-/** Whether a time service keeps this host's clock (`adjtimex(2)`). Null: the kernel does not say. */
+/**
+ * Checks whether a time service keeps this host's clock synchronized (`adjtimex(2)`). Returns null if the
+ * kernel refuses the call.
+ */
 export function isClockKept(): boolean | null {
   const state = libc.symbols.adjtimex(ptr(timex.fill(0)));
   return state < 0 ? null : state !== TIME_ERROR;
@@ -152,14 +178,20 @@ export function isClockKept(): boolean | null {
 
 const ioctlValue = new Int32Array(1);
 
-/** An `ioctl` that takes and gives one integer. Null: whatever is open there does not know it. */
+/**
+ * Calls an `ioctl` that takes and returns one integer. Returns null if the call fails, as when the open file
+ * does not support the request.
+ */
 export function ioctlInteger(fileDescriptor: number, request: number, value: number): number | null {
   ioctlValue[0] = value;
   const isDone = libc.symbols.ioctl(fileDescriptor, BigInt(request), ptr(ioctlValue)) === 0;
   return isDone ? (ioctlValue[0] ?? null) : null;
 }
 
-/** Takes note of the end of a child, so that its entry in the process table goes. False: it still runs, or is no child of this thread. */
+/**
+ * Reaps a child that has exited, which removes its entry from the process table. Returns false if the process
+ * still runs, or is no child of this thread.
+ */
 export function buryChild(pid: number): boolean {
   return libc.symbols.waitpid(pid, null, WNOHANG | WNOTHREAD) === pid;
 }
@@ -169,7 +201,10 @@ const WEXITED = 4;
 const WNOWAIT = 0x0100_0000;
 const siginfo = new Int32Array(32);
 
-/** Whether `buryChild` would find one. It buries none, and spares a look at the whole process table. */
+/**
+ * Checks whether this thread has a child that `buryChild` could reap. The check reaps nothing, and saves a
+ * scan of the whole process table.
+ */
 export function hasDeadChild(): boolean {
   const found = libc.symbols.waitid(P_ALL, 0, ptr(siginfo.fill(0)), WEXITED | WNOHANG | WNOWAIT | WNOTHREAD);
   return found === 0 && siginfo[0] !== 0;
@@ -180,7 +215,7 @@ const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
-/** The same numbers on every architecture that we are built for. */
+/** These error numbers are the same on every architecture that guacamole is built for. */
 const ENOENT = 2;
 const EAGAIN = 11;
 const EACCES = 13;
@@ -196,7 +231,10 @@ const WHY: Readonly<Record<number, string>> = {
   [ECONNREFUSED]: "nothing is listening on it",
 };
 
-/** A descriptor through which datagrams go to the Unix socket at a path (`@NAME`: of no path); a text says why there is none. */
+/**
+ * Opens a descriptor that sends datagrams to the Unix socket at `path`, where `@NAME` means an abstract
+ * socket. If that fails, the result is a text with the reason.
+ */
 export function openDatagram(path: string): number | string {
   const file = libc.symbols.socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (file < 0) return whyNot();
@@ -210,7 +248,11 @@ export function openDatagram(path: string): number | string {
   return why;
 }
 
-/** `full`: its reader is slow, and nothing was sent; never waits for it. Another text says why nothing was sent. */
+/**
+ * Sends a datagram without waiting.
+ * @returns `sent`; or `full` if nothing was sent because the reader is slow; or a text with another reason
+ * why nothing was sent.
+ */
 export function sendDatagram(fileDescriptor: number, bytes: Uint8Array): "sent" | "full" | string {
   const flags = MSG_DONTWAIT | MSG_NOSIGNAL;
   const sent = libc.symbols.send(fileDescriptor, ptr(bytes), BigInt(bytes.byteLength), flags);
@@ -220,7 +262,8 @@ export function sendDatagram(fileDescriptor: number, bytes: Uint8Array): "sent" 
 }
 
 /**
- * What `make` creates on this thread belongs to another system user. Only root may.
+ * Runs `make` so that the files that it creates on this thread belong to another system user. Only root may
+ * do this.
  *
  * @see https://man7.org/linux/man-pages/man2/setfsuid.2.html
  */
@@ -235,14 +278,16 @@ export function createAs<Made>(userId: number, make: () => Made): Made {
 
 const SOL_SOCKET = 1;
 const SO_ATTACH_REUSEPORT_CBPF = 51;
-/** "Return a constant", in the kernel's filter language. */
+/** The instruction "return a constant" in BPF, the kernel's filter language. */
 const BPF_RET_K = 0x06;
 
 /**
- * Of the listeners that share a port with this process, the one at `index`, in the order in which they came, gets each new connection. If
- * there are fewer, any of them does.
+ * Directs all new connections on this process's shared ports (`SO_REUSEPORT`) to the listener at `index`,
+ * counted in the order in which the listeners were opened. If a port has fewer listeners, any of them gets a
+ * connection.
  *
- * The runtime does not say which descriptor a server listens on, so all sockets are tried: the kernel refuses those that share no port.
+ * The runtime does not reveal on which descriptor a server listens, so the option is set on all sockets. The
+ * kernel refuses it for those that share no port.
  *
  * @see https://man7.org/linux/man-pages/man7/socket.7.html (`SO_ATTACH_REUSEPORT_CBPF`)
  */
@@ -263,7 +308,7 @@ function isSocket(file: number): boolean {
   try {
     return readlinkSync(`/proc/self/fd/${file}`).startsWith("socket:");
   } catch {
-    // The one that the list was read with: it is closed by now.
+    // The descriptor with which `/proc/self/fd` was listed is closed by now.
     return false;
   }
 }
@@ -272,17 +317,20 @@ const AF_INET = 2;
 const AF_INET6 = 10;
 const SHUT_WR = 1;
 const SHUT_RDWR = 2;
-/** More than a `sockaddr_in6` takes. */
+/** A buffer that is larger than `struct sockaddr_in6`. */
 const socketAddress = Buffer.alloc(128);
 const socketAddressLength = new Uint32Array(1);
 
 export interface TcpConnection {
   readonly localPort: number;
-  /** The client's address, hexadecimal. Of IPv6 the first 64 bits, which are one host's. */
+  /**
+   * The client's address in hexadecimal. For IPv6 it has only the first 64 bits, because one host can have
+   * all addresses with that prefix.
+   */
   readonly client: string;
 }
 
-/** The TCP connection behind a descriptor. Null: there is none. */
+/** Returns the TCP connection behind a descriptor, or null if the descriptor is no TCP connection. */
 export function tcpConnection(file: number): TcpConnection | null {
   if (!readName("getsockname", file)) return null;
   const localPort = socketAddress.readUInt16BE(2);
@@ -301,12 +349,18 @@ function readName(name: "getsockname" | "getpeername", file: number): boolean {
   return family === AF_INET || family === AF_INET6;
 }
 
-/** Ends a connection of this process. Its owner, who has the descriptor, hears of it as if the client had left. */
+/**
+ * Shuts down a connection of this process. To the code that owns the descriptor, it looks as if the client
+ * had disconnected.
+ */
 export function endConnection(file: number): void {
   libc.symbols.shutdown(file, SHUT_RDWR);
 }
 
-/** Ends a TCP connection of another process. False: it is none, or there is no copy of its descriptor. */
+/**
+ * Shuts down a TCP connection of another process. Returns false if the descriptor is no TCP connection, or
+ * cannot be copied.
+ */
 export function endConnectionOf(pid: number, theirs: number): boolean {
   const copy = copyDescriptor(pid, theirs);
   if (copy === null) return false;
@@ -320,8 +374,9 @@ const KEPT_LOOK_MS = 50;
 const MSG_TRUNC_DONTWAIT = 0x20 | 0x40;
 
 /**
- * Keeps another process's socket open for a while. Once that process has ended, a TCP connection gets its end of file, and what still arrives
- * is discarded, so that the other side never blocks. False: there is no copy of its descriptor.
+ * Keeps another process's socket open for `durationMs`. Once that process has exited, the peer of a TCP
+ * connection gets an end of file, and whatever the peer still sends is discarded, so that it never blocks.
+ * Returns false if the descriptor cannot be copied.
  */
 export function keepOpen(pid: number, theirs: number, durationMs: number): boolean {
   const copy = copyDescriptor(pid, theirs);
@@ -340,7 +395,11 @@ export function keepOpen(pid: number, theirs: number, durationMs: number): boole
   return true;
 }
 
-/** Null: the kernel is older than 5.6, or does not let this process trace the other, as under the default seccomp profile of containers. */
+/**
+ * Copies a descriptor of another process into this one (`pidfd_getfd(2)`). Returns null if the kernel is
+ * older than 5.6, or does not let this process trace the other, as under the default seccomp profile of
+ * containers.
+ */
 function copyDescriptor(pid: number, theirs: number): number | null {
   const handle = openProcess(pid);
   if (handle === null) return null;
@@ -354,9 +413,10 @@ const MAP_SHARED = 1;
 const POSIX_FADV_RANDOM = 1;
 
 /**
- * For each block from `offset` on, whether the kernel has cached its first and its last page (`mincore(2)`). It reads nothing.
+ * Returns, for each block from `offset` on, whether the kernel has cached the block's first and last page
+ * (`mincore(2)`). Nothing is read from the file.
  *
- * @throws {Error} if the file system cannot map the file.
+ * @throws {Error} if the file system cannot map the file, or the kernel does not report what it has cached.
  */
 export function areCached(file: number, offset: number, blockCount: number, blockBytes: number): boolean[] {
   const [bytes, pageBytes] = [blockCount * blockBytes, libc.symbols.getpagesize()];
@@ -371,7 +431,7 @@ export function areCached(file: number, offset: number, blockCount: number, bloc
   return starts.map((start) => has(start) && has(start + blockBytes - 1));
 }
 
-/** Reads through this descriptor get only what they ask for. A file system may ignore the advice. */
+/** Advises the kernel not to read ahead for this descriptor. A file system may ignore the advice. */
 export function stopReadAhead(file: number): void {
   libc.symbols.posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM);
 }

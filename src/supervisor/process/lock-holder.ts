@@ -3,17 +3,20 @@ import { userInfo } from "node:os";
 import type { StatePaths } from "../state-directory.ts";
 import { processStartTicks } from "./process-table.ts";
 
-/** The present supervisor of a data directory. */
+/** The supervisor process that currently holds the lock of a data directory. */
 export interface LockHolder {
   readonly pid: number;
   readonly startTicks: number;
-  /** A member has started it. Otherwise a service manager, a container or a person did, who would restart it. */
+  /**
+   * True if a member started this supervisor. Otherwise a service manager, a container or a person started
+   * it, and is responsible for restarting it.
+   */
   readonly isOfMember: boolean;
 }
 
 /**
- * The process with the lock of the data directory, from `/proc`. Null: there is none, or it is invisible, because it belongs to another
- * user or container.
+ * Finds the process that holds the lock of the data directory, by searching `/proc`. Returns null if there is
+ * none, or if the process is invisible because it belongs to another user or container.
  */
 export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorLogFile">): LockHolder | null {
   if (!existsSync(paths.lockFile)) return null;
@@ -28,7 +31,11 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
   return null;
 }
 
-/** In another container the same path is another file. The path is compared first, because other files may be on a disk that hangs. */
+/**
+ * Checks whether the process holds the lock on `lockFile`. The inode is compared too, because the same path
+ * is another file in another container. The path is compared first, because the process's other files may be
+ * on a disk that hangs.
+ */
 function hasLocked(pid: string, lockFile: string): boolean {
   return readdirSync(`/proc/${pid}/fd`).some((file) =>
     seen(
@@ -45,14 +52,18 @@ function isSameFile(one: string, other: string): boolean {
   return a.dev === b.dev && a.ino === b.ino;
 }
 
-/** A member opens this file as the output of each supervisor that it starts (`spawn.ts`), and renames it when it is long. */
+/**
+ * Checks whether the process's standard output is the supervisor's log file. A member opens that file as the
+ * output of each supervisor that it starts (`spawn.ts`). It renames the file when it is large, so only the
+ * start of the path is compared.
+ */
 function isWritingInto(pid: string, logFile: string): boolean {
   return (
     existsSync(logFile) && seen(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile)))
   );
 }
 
-/** False if the process has ended meanwhile, or cannot be inspected. */
+/** Runs a check on `/proc`, and returns false if the process has exited meanwhile or cannot be inspected. */
 function seen(look: () => boolean): boolean {
   try {
     return look();

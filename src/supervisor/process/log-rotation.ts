@@ -4,14 +4,15 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { Chore } from "./chore.ts";
 
-/** A log is rotated when it is larger. */
+/** The size above which a log file is rotated. */
 export const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const LOOK_EVERY_MS = 10_000;
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Keeps logs from growing for ever that a process has open as its output, for appending: the file is copied to `<path>.1`, in the place
- * of the copy before, and emptied. What is written between the last byte read and that is lost: microseconds' worth.
+ * Limits the size of log files that a process keeps open for appending its output. A large file is copied to
+ * `<path>.1`, which replaces the previous copy, and is then truncated. Whatever is written in the
+ * microseconds between the last read and the truncation is lost.
  */
 export class LogRotation {
   readonly #paths: readonly string[];
@@ -33,7 +34,7 @@ export class LogRotation {
     this.#chore.start();
   }
 
-  /** As in `Chore`. */
+  /** Checks the sizes of the log files if that is due. See `Chore`. */
   offer(): void {
     this.#chore?.offer();
   }
@@ -43,7 +44,10 @@ export class LogRotation {
     await this.#under;
   }
 
-  /** Never rejects: what cannot be rotated now, as on a full disk, is tried again. */
+  /**
+   * Rotates each log file that is too large. A file that cannot be rotated now, as on a full disk, is tried
+   * again at the next call. The promise rejects only if the failed copy cannot be removed.
+   */
   async rotate(): Promise<void> {
     for (const path of this.#paths) {
       try {
@@ -58,14 +62,14 @@ export class LogRotation {
 
 async function empty(path: string): Promise<void> {
   const copy = `${path}.1`;
-  // First: it gives the room back that the next one takes.
+  // The previous copy is removed first, to free the disk space that the new copy needs.
   rmSync(copy, { force: true });
   await copyFile(path, copy);
   appendRest(path, copy);
   truncateSync(path, 0);
 }
 
-/** What came while it was copied. */
+/** Appends to the copy whatever was written to the log while it was being copied. */
 function appendRest(path: string, copy: string): void {
   const file = openSync(path, "r");
   try {

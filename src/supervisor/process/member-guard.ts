@@ -12,43 +12,61 @@ export interface MemberGuardOptions {
   readonly log: Log;
   /** Starts a member as an independent process. */
   readonly start: (member: StartedMember) => void;
-  /** Absent: as the kernel shows it. */
+  /** Reads the state of a process's main thread. If absent, the state is read from the kernel. */
   readonly mainThreadOf?: typeof mainThreadOf;
 }
 
-/** Set in the environment of a member that a supervisor started: it gives way to one that a service manager or a person starts. */
+/**
+ * The environment variable that marks a member that a supervisor has started. Such a member yields to one
+ * that a service manager or a person starts.
+ */
 export const STAND_IN_VARIABLE = "GUACAMOLE_STAND_IN";
 
-/** How the kernel shows that a member was started. The next one is started in the same way. */
+/** How a member process was started, as read from `/proc`. Its replacement is started in the same way. */
 export interface StartedMember extends StartedProcess {
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly directory: string;
-  /** The file of its output. Null: it is no file. */
+  /** The file that receives the member's standard output. Null if the output is not a regular file. */
   readonly outputFile: string | null;
 }
 
-/** After this part of a lease a member that hangs is replaced. The rest must be enough for the next one to renew the lease. */
+/**
+ * The fraction of a lease's duration after which a hanging member is replaced. The rest of the lease must be
+ * enough for the next member process to renew it.
+ */
 const SILENCE_SHARE = 1 / 5;
-/** If this process itself paused longer than this, it cannot say who was silent. */
+/** If the supervisor itself was paused for longer than this, it cannot know whether the member was silent. */
 const OWN_PAUSE_MS = 200;
-/** How long a service manager has to start the next member. */
+/**
+ * The fraction of a lease's duration that a service manager gets to start the next member process, before the
+ * supervisor starts one.
+ */
 const OTHERS_START_SHARE = 1 / 16;
 const OTHERS_START_MS_MAX = 500;
 
 /**
- * While PostgreSQL is primary under a lease, its member must renew the lease. A frozen or missing member is replaced before the lease
- * ends. One that only waits for a processor or a disk is left alone: the next would wait for them too, and has to start first.
- * This works only on a host: in a pod the member's process is invisible.
+ * Replaces a frozen or missing member process before the primary's lease runs out. While PostgreSQL is
+ * primary under a lease, its member must keep renewing that lease.
+ *
+ * A member that only waits for a processor or a disk is not replaced, because its replacement would wait for
+ * them too, and would have to start first. This works only on a host, because in a pod the supervisor cannot
+ * see the member's process.
  */
 export class MemberGuard {
   readonly #options: MemberGuardOptions;
   #member: StartedMember | null = null;
-  /** For how long the member could have spoken, and has not. */
+  /** How long the member has been able to send a request, and has sent none. */
   #silentMs = 0;
-  /** Its processor time at the last look. Null: there was none since it spoke. */
+  /**
+   * The processor time that the member's main thread had used at the last check. Null if there was no check
+   * since the member identified itself.
+   */
   #usedMs: number | null = null;
-  /** Since when the member must be replaced. */
+  /**
+   * The time at which the member's process was first found missing. Null if the member has been in contact
+   * since.
+   */
   #goneAtMs: number | null = null;
   #isGivenUp = false;
   #consideredAtMs = Number.NEGATIVE_INFINITY;
@@ -59,7 +77,11 @@ export class MemberGuard {
     this.#options = options;
   }
 
-  /** A member has identified itself. If its process cannot be inspected, only its requests count. @param onEnded told at once when it ends. */
+  /**
+   * Registers a member process that has identified itself. If that process cannot be inspected, it is never
+   * replaced.
+   * @param onEnded is called as soon as the process exits.
+   */
   introduce(
     { pid, startTicks, storeKey }: StartedProcess & { readonly storeKey?: string },
     onEnded?: () => void,
@@ -77,12 +99,12 @@ export class MemberGuard {
       if (onEnded !== undefined) this.#unwatch = onProcessEnd(started, onEnded);
     } catch (error) {
       this.#member = null;
-      // Only its service manager can start it again.
+      // The supervisor cannot replace this member. Only its service manager can start it again.
       this.#options.log.info("supervisor.member.not-ours", { pid, why: String(error) });
     }
   }
 
-  /** Data has arrived from a member. */
+  /** Records that data has arrived from a member. */
   heard(): void {
     this.#heardAtMs = this.#options.clock.nowMs();
     this.#silentMs = 0;
@@ -90,9 +112,11 @@ export class MemberGuard {
   }
 
   /**
-   * Call it often while a lease of this length lasts: it kills a silent member and starts the next one.
+   * Kills a silent member process, and starts the next one. It must be called frequently while a lease of
+   * `leaseMs` lasts.
    *
-   * @param restedMs so much of the time since the last call was no pause of this process.
+   * @param restedMs the part of the time since the last call in which no call was planned, and which is
+   * therefore no pause of this process.
    */
   consider(leaseMs: number, restedMs = 0): void {
     const { clock, log } = this.#options;
@@ -104,9 +128,11 @@ export class MemberGuard {
     this.#consideredAtMs = nowMs;
     const { pid, startTicks } = member;
     if (isSameProcess(pid, startTicks)) {
-      // At each call, also at an extension: the processor time of the rest that follows counts from here.
+      // The member's processor time is sampled at every call, also at an extension of the lease, so that the
+      // idle period that follows is measured from this moment.
       const ownMs = this.#ownShare(pid, unheardMs);
-      // This process itself was paused, and has not read the member's requests yet.
+      // If the supervisor itself was paused, it has not read the member's requests yet, so the member's
+      // silence is counted from zero again.
       const silentMs = passedMs - restedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + ownMs;
       this.#silentMs = silentMs;
       if (silentMs < leaseMs * SILENCE_SHARE) return;
@@ -117,18 +143,22 @@ export class MemberGuard {
     this.#goneAtMs ??= nowMs;
     const graceMs = Math.min(OTHERS_START_MS_MAX, leaseMs * OTHERS_START_SHARE);
     if (nowMs - this.#goneAtMs < graceMs) return;
-    // Only once: the next member identifies itself. One that cannot is not started a second time.
+    // A member is started only once. The new process identifies itself, which arms the guard again. If it
+    // fails to do that, no second one is started.
     this.#isGivenUp = true;
     log.warn("supervisor.member.started", { after: pid, command: member.command.join(" ") });
     try {
       this.#options.start(member);
     } catch (error) {
-      // Now only PostgreSQL's lease matters.
+      // The error is only logged, because the supervisor must go on enforcing PostgreSQL's lease.
       log.error("supervisor.member.not-started", { command: member.command.join(" "), error: String(error) });
     }
   }
 
-  /** How much of the time since the last look the member has slept, been stopped, or had a processor. */
+  /**
+   * Returns the part of `passedMs` for which the member is to blame, because it slept, was stopped, or ran on
+   * a processor. Time spent waiting for a processor or a disk is left out.
+   */
   #ownShare(pid: number, passedMs: number): number {
     const thread = (this.#options.mainThreadOf ?? mainThreadOf)(pid);
     const beforeMs = this.#usedMs;
@@ -148,7 +178,8 @@ function readHowStarted(pid: number, startTicks: number): StartedMember {
     const at = part.indexOf("=");
     return [part.slice(0, at), part.slice(at + 1)] as const;
   });
-  // After an upgrade the new program has the old one's path, and the kernel reports the old one as deleted.
+  // After an upgrade the new executable has the old one's path, and the kernel appends "(deleted)" to that
+  // path for the old process.
   const program = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
   return {
     pid,

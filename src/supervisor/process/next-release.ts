@@ -1,20 +1,30 @@
 import { statSync } from "node:fs";
 
-/** The first release wants its ports for itself. Every later one shares them with its supervisor. */
+/**
+ * The first release, which needs its ports for itself. In every later release the member shares its ports
+ * with its supervisor.
+ */
 const SHARES_NO_PORTS = "0.2.0";
-/** A member that ends waits for the answer. */
+/** How long the executable may take to print its version. A member that is stopping waits for the answer. */
 const VERSION_MS_MAX = 10_000;
 
 /**
- * Whether the member that is started next shares its ports: for a downgrade, the first release may be in the program's place. It ends at
- * once if the supervisor still listens.
+ * Finds out whether the member process that starts next can share its ports with the supervisor. For a
+ * downgrade, the executable may have been replaced by release 0.2.0, whose member exits at once if the
+ * supervisor still listens on its ports.
  */
 export class NextRelease {
-  /** Only the file that this process runs from is known to share. Its path may name another file already. */
+  /**
+   * The identity of the executable that was checked last. At first this is the file that this process runs
+   * from, the only one that is known to share ports. That file's path may already name another file.
+   */
   #seen = keyOf("/proc/self/exe");
   sharesPorts = true;
 
-  /** Asks the program for its version if it is another file than before. */
+  /**
+   * Asks the executable for its version and updates `sharesPorts`, if the file is not the one that was
+   * checked last.
+   */
   async look(program: string): Promise<void> {
     const key = keyOf(program);
     if (key === this.#seen || key === null) return;
@@ -27,7 +37,10 @@ export class NextRelease {
   }
 }
 
-/** Null: it is missing, or out of this user's reach. */
+/**
+ * Returns a text that changes when the file is replaced. Returns null if the file is missing, or if this user
+ * cannot reach it.
+ */
 function keyOf(program: string): string | null {
   try {
     const { ino, size, mtimeMs } = statSync(program);
@@ -37,7 +50,10 @@ function keyOf(program: string): string | null {
   }
 }
 
-/** Null: it has to be asked again. */
+/**
+ * Returns the output of `--version`, or null if the executable timed out or could not be run, and must be
+ * asked again.
+ */
 async function versionOutputOf(program: string): Promise<string | null> {
   try {
     const signal = AbortSignal.timeout(VERSION_MS_MAX);
@@ -46,7 +62,7 @@ async function versionOutputOf(program: string): Promise<string | null> {
     const output = await run.stdout.text();
     return signal.aborted ? null : output;
   } catch {
-    // It is still open for writing, or not executable yet.
+    // The executable may still be open for writing, or may not have its execute permission yet.
     return null;
   }
 }

@@ -1,16 +1,18 @@
 /**
- * The first process of a container inherits all its orphans, for example the children of a killed postmaster. No other process reaps
- * them, and each keeps its place in the process table until then.
+ * The first process of a container inherits all orphans in the container, for example the children of a
+ * killed postmaster. No other process reaps them, and each occupies an entry in the process table until it is
+ * reaped.
  *
- * The kernel gives orphans to the main thread, where this must run, and only that thread's children are reaped: another thread may wait for
- * a disk, and still needs the exit codes of its own. Bun notices the end of the main thread's children within milliseconds. So one that is dead
- * at two looks in a row is an orphan.
+ * The kernel gives orphans to the main thread, so this code must run there. It reaps only that thread's
+ * children, because another thread may be waiting for a disk, and still needs the exit codes of its own
+ * children. Bun reaps the children that the main thread started within milliseconds. So a child that is a
+ * zombie at two checks in a row is an orphan.
  */
 import type { Log } from "../../base/log.ts";
 import { buryChild, hasDeadChild } from "./libc.ts";
 import { zombiesOf } from "./process-table.ts";
 
-/** Reaps the orphans of the process that runs this. */
+/** Reaps the orphans that the current process has inherited. */
 export class OrphanUndertaker {
   readonly #pid: number;
   readonly #log: Log;
@@ -21,7 +23,10 @@ export class OrphanUndertaker {
     this.#log = log;
   }
 
-  /** @returns the reaped process ids: dead now, and at the previous look. */
+  /**
+   * Reaps the children that are zombies now, and were zombies at the previous call.
+   * @returns their process ids.
+   */
   look(): readonly number[] {
     const dead = hasDeadChild() ? zombiesOf(this.#pid) : [];
     const buried = dead.filter((pid) => this.#seen.has(pid) && buryChild(pid));

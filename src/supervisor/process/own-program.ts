@@ -1,7 +1,11 @@
 /**
- * How `archive_command` and `restore_command` find `guacamole`: by a link beside the data, whose directory is first in `PATH`. The
- * executable's path differs between hosts and releases, and a PostgreSQL keeps its environment through several supervisors.
- * A shell passes over a link that leads nowhere. So when the package is removed it comes to a script, which is last in `PATH`.
+ * Lets `archive_command` and `restore_command` find the `guacamole` executable. They find it through a
+ * symbolic link beside the data directory, in a directory that is first in `PATH`. A link is needed because
+ * the executable's path differs between hosts and releases, while a running PostgreSQL keeps its environment
+ * through several supervisors.
+ *
+ * A shell skips a dangling link. So if the package is removed, the shell finds a fallback script instead,
+ * whose directory is last in `PATH`.
  */
 import { mkdirSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -9,19 +13,27 @@ import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
 import { SHELL_PROGRAM } from "../../postgres/backup/shell-archive.ts";
 
-/** Where a shell looks without `PATH`. */
+/** The directories that a shell searches if `PATH` is not set. */
 export const SHELL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 const SPARE = "spare";
 
-/** @param dataDirectory as configured. No disk is asked. */
+/**
+ * Returns `PATH` with the link's directory first and the fallback script's directory last. No disk is
+ * accessed.
+ * @param dataDirectory the path as it is configured.
+ */
 export function pathWithOwnProgram(path: string | undefined, dataDirectory: string): string {
   const place = placeOf(dataDirectory);
-  // A colon would make two directories of it.
+  // A directory with a colon in its path cannot be added, because `PATH` would read it as two directories.
   return place.includes(":") ? (path ?? SHELL_PATH) : `${place}:${path ?? SHELL_PATH}:${join(place, SPARE)}`;
 }
 
-/** A link, unlike a script, also works on a disk that is mounted with `noexec`. @throws {Error} if it cannot be written. */
+/**
+ * Creates or updates the link to the executable, and the fallback script. A link, unlike a script, also works
+ * on a disk that is mounted with `noexec`.
+ * @throws {Error} if either cannot be written.
+ */
 export function linkOwnProgram(dataDirectory: string, executable: string): void {
   const link = join(placeOf(dataDirectory), "guacamole");
   const script = join(placeOf(dataDirectory), SPARE, "guacamole");
@@ -31,7 +43,7 @@ export function linkOwnProgram(dataDirectory: string, executable: string): void 
     symlinkSync(executable, `${link}.new`);
     renameSync(`${link}.new`, link);
   }
-  // Synced, since a shell takes an empty script for one that has succeeded.
+  // The script is synced to disk, because a shell treats an empty script as one that has succeeded.
   if (unlessMissingSync(() => readFileSync(script, "utf8")) !== SHELL_PROGRAM)
     writeDurably(script, SHELL_PROGRAM, 0o700);
 }

@@ -1,18 +1,20 @@
-/** Waits for the end of a process that is not our child. */
+/** Waits for the exit of a process that is not our child. */
 import type { StartedProcess } from "../../system/own-processes.ts";
 import { openProcess } from "./libc.ts";
 import { isSameProcess } from "./process-table.ts";
 
-/** How often the process is looked at where nothing tells of its end. */
+/** How often the process table is polled if no descriptor reports the process's exit. */
 const LOOK_MS = 20;
 
 /**
- * Calls `onEnded` once, never before this returns.
+ * Calls `onEnded` once when the process has exited, but never before this function returns.
  *
- * The runtime waits only on sockets, so it is given the process's descriptor as one. That becomes readable when the process ends, the read
- * fails, and the runtime closes it. The process table has the last word, and is polled if the descriptor is closed for another reason.
+ * The runtime can wait only on sockets, so it is given the process's descriptor (a pidfd) as a socket. The
+ * descriptor becomes readable when the process exits, the read fails, and the runtime closes the descriptor.
+ * The exit is always confirmed in the process table, which is polled if the descriptor was closed for another
+ * reason.
  *
- * @returns a function that ends the wait.
+ * @returns a function that cancels the wait.
  */
 export function onProcessEnd({ pid, startTicks }: StartedProcess, onEnded: () => void): () => void {
   let isOver = false;
@@ -39,7 +41,7 @@ export function onProcessEnd({ pid, startTicks }: StartedProcess, onEnded: () =>
     const closed = Promise.withResolvers<void>();
     const options = { fd, socket: { data: () => undefined, close: () => closed.resolve() } };
     socket = await Bun.connect(options as unknown as Bun.UnixSocketOptions);
-    // The id may have been another process's by the time it was opened.
+    // The process id may have been reused by another process before the descriptor was opened.
     if (isOver || !isSameProcess(pid, startTicks)) socket.close();
     await closed.promise;
   };

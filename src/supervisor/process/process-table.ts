@@ -7,18 +7,20 @@ import {
   startTicksIn,
 } from "../../system/own-processes.ts";
 
-/** Reads processes from `/proc`. A process that ends meanwhile counts as missing. */
+/**
+ * Reads information about processes from `/proc`. A process that exits during a read is treated as missing.
+ */
 
 /**
- * The start time of the process, in clock ticks since boot. Together with the id it identifies a process for ever. Null: it does not
- * exist.
+ * Returns the start time of the process in clock ticks since boot, or null if the process does not exist.
+ * Together with the process id, this time identifies a process even if the id is reused.
  */
 export function processStartTicks(pid: number): number | null {
   const fields = processStat(pid);
   return fields === null ? null : startTicksIn(fields);
 }
 
-/** The id of the parent process. Null: it does not exist. */
+/** Returns the id of the parent process, or null if the process `pid` does not exist. */
 export function parentOf(pid: number): number | null {
   const fields = processStat(pid);
   return fields === null ? null : Number(fields[1]);
@@ -37,7 +39,7 @@ export function isSameProcess(pid: number, startTicks: number | null): boolean {
   return isThere && startTicksIn(fields ?? []) === startTicks;
 }
 
-/** The kernel's state of a process. Null: it does not exist, or has ended. */
+/** Returns the kernel's state of a process, or null if the process does not exist or has exited. */
 export function processState(pid: number): "running" | "stopped" | "uninterruptible" | null {
   const state = processStat(pid)?.[0];
   if (state === undefined || state === "Z" || state === "X") return null;
@@ -45,12 +47,12 @@ export function processState(pid: number): "running" | "stopped" | "uninterrupti
   return state === "D" ? "uninterruptible" : "running";
 }
 
-/** Linux counts processor time in hundredths of a second, whatever its own tick is. */
+/** Linux reports processor time in hundredths of a second, whatever the kernel's internal tick is. */
 export const TICK_MS = 10;
 
 /**
- * Of a process's main thread: the processor time that it has had, and whether it waits for a processor or a disk now. Null: it does not
- * exist.
+ * Returns the processor time that a process's main thread has used, and whether that thread is running or
+ * waiting for a processor or a disk now. Returns null if the process does not exist.
  */
 export function mainThreadOf(pid: number): { readonly usedMs: number; readonly wantsToRun: boolean } | null {
   const fields = processStat(pid, "main-thread");
@@ -61,7 +63,7 @@ export function mainThreadOf(pid: number): { readonly usedMs: number; readonly w
   };
 }
 
-/** Children of a process that have ended and were not reaped yet. */
+/** Returns the children of a process that have exited and have not been reaped yet. */
 export function zombiesOf(parent: number): readonly number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
@@ -72,7 +74,7 @@ export function zombiesOf(parent: number): readonly number[] {
     });
 }
 
-/** Sends SIGKILL. False: the process belongs to another user. */
+/** Sends SIGKILL to a process. Returns false if the process belongs to another user. */
 export function killProcess(started: StartedProcess): boolean {
   try {
     signalProcess(started, "SIGKILL");

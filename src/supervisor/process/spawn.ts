@@ -1,3 +1,7 @@
+/**
+ * Starts a supervisor process from the member, either as the first one or as the replacement of a running
+ * one.
+ */
 import { closeSync, existsSync, fstatSync, readFileSync, renameSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Clock } from "../../base/clock.ts";
@@ -24,28 +28,34 @@ export interface StartSupervisorOptions {
   readonly dataDirectory: string;
   readonly binDirectory: string;
   readonly socketPath: string;
-  /** PostgreSQL's system user. It is used if this process runs as root; otherwise the supervisor has this process's user. */
+  /**
+   * PostgreSQL's system user, as whom the supervisor runs if this process runs as root. Otherwise the
+   * supervisor runs as this process's user.
+   */
   readonly user: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
-  /** How long it may take until it answers on its socket. */
+  /** How long the new supervisor may take until it answers on its socket. */
   readonly deadlineMs: number;
 }
 
 const POLL_MS = 10;
-/** While the old supervisor still serves the member. */
+/** The poll interval during a replacement, while the old supervisor still serves the member. */
 const REPLACED_POLL_MS = 50;
 const LOG_ROTATE_BYTES = 8 * 1024 * 1024;
 
-/** Variables that are not passed on: secrets, and those that change how programs work. */
+/**
+ * Matches the environment variables that the supervisor does not inherit: secrets, and variables that change
+ * how programs work.
+ */
 const WITHHELD =
   /^(GUACAMOLE_(TOKEN|STORE_KEY)|BUN_.*|NODE_OPTIONS|NOTIFY_SOCKET|WATCHDOG_(USEC|PID)|LISTEN_(FDS|PID|FDNAMES))$/;
 
 /**
- * Starts the supervisor in a session of its own, with the rights of PostgreSQL's system user, so that it survives this process.
- * Resolves with its process id once it answers.
+ * Starts the supervisor as PostgreSQL's system user, and in a Unix session of its own so that it outlives
+ * this process. Resolves with the supervisor's process id once it answers.
  *
- * @throws {Error} with its output if it ends or does not answer in time.
+ * @throws {Error} with the supervisor's output if it exits or does not answer in time.
  */
 export async function startSupervisorProcess(options: StartSupervisorOptions): Promise<number> {
   const started = launch(options);
@@ -57,8 +67,8 @@ export async function startSupervisorProcess(options: StartSupervisorOptions): P
 }
 
 /**
- * Starts a supervisor that replaces the running one (`successor.ts`). Resolves with its process id once it answers, or with the reason
- * why the old one continues.
+ * Starts a supervisor that replaces the running one (`successor.ts`). Resolves with the new supervisor's
+ * process id once it answers, or with the reason why the old one continues.
  */
 export async function replaceSupervisorProcess(
   options: StartSupervisorOptions,
@@ -70,7 +80,8 @@ export async function replaceSupervisorProcess(
     if (await isUp(started, options, REPLACED_POLL_MS, isIt)) return ok(started.pid);
     const { exitCode, said, logFile } = started;
     if (exitCode() === null) return err(`process ${started.pid} does not come up, see ${logFile}`);
-    // The running supervisor writes into the same file, but only JSON.
+    // The old supervisor writes to the same log file, but only JSON. So the last other line is the new
+    // supervisor's error.
     const words = said().split("\n");
     const why = words.findLast((line) => line !== "" && !line.startsWith("{"));
     return err(why?.replace(/^guacamole: /, "") ?? `the next one ended with exit code ${exitCode()}`);
@@ -81,10 +92,10 @@ export async function replaceSupervisorProcess(
 
 interface Launched {
   readonly pid: number;
-  /** Null while it runs. */
+  /** Returns null while the supervisor runs. */
   readonly exitCode: () => number | null;
   readonly logFile: string;
-  /** The end of its log since it was started. */
+  /** Returns the last part of what was written to the log file since the supervisor was started. */
   readonly said: () => string;
 }
 
@@ -105,7 +116,7 @@ function launch(options: StartSupervisorOptions): Launched {
   };
 }
 
-/** Waits until it answers. False: it has ended, or the time is over. */
+/** Waits until the new supervisor answers. Returns false if it has exited, or if the deadline has passed. */
 async function isUp(
   { exitCode }: Launched,
   { socketPath, clock, deadlineMs }: StartSupervisorOptions,
@@ -126,7 +137,10 @@ async function answers(socketPath: string, clock: Clock): Promise<boolean> {
   return client.ok;
 }
 
-/** Null: none answers, or one that does not identify itself. */
+/**
+ * Returns the process id of the supervisor that answers on the socket. Returns null if none answers, or if
+ * the supervisor does not report its id.
+ */
 async function answeringProcess(socketPath: string, clock: Clock): Promise<number | null> {
   const connected = await connectSupervisor({ socketPath, clock });
   if (!connected.ok) return null;
@@ -135,25 +149,33 @@ async function answeringProcess(socketPath: string, clock: Clock): Promise<numbe
     const seen = await client.request({ kind: "look" });
     return seen.ok ? (seen.look.supervisor?.pid ?? null) : null;
   } catch {
-    // The connection was closed: the old supervisor has just given up its place.
+    // The connection was closed, because the old supervisor has just handed over.
     return null;
   } finally {
     client.close();
   }
 }
 
-/** The environment of a supervisor. */
+/**
+ * Returns the environment for a supervisor: the given one without the withheld variables and without libpq's.
+ */
 export function supervisorEnvironment(environment: Environment): Record<string, string> {
   return variablesOf(environment, (name) => !WITHHELD.test(name) && !isLibpqVariable(name));
 }
 
-/** PostgreSQL does not inherit the capabilities that the service has for its hooks (`AmbientCapabilities=`). */
+/**
+ * Wraps the command so that PostgreSQL does not inherit the capabilities that the service has for its hooks
+ * (`AmbientCapabilities=`).
+ */
 function withoutAmbient(command: readonly string[]): readonly string[] {
   const hasAny = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
   return hasAny ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command] : command;
 }
 
-/** The user's `HOME`, so that programs do not read root's. Empty: the user stays the same, or its home is unknown. */
+/**
+ * Returns `HOME`, `USER` and `LOGNAME` for the system user, so that programs do not read root's home
+ * directory. The result is empty if the user does not change, or if the user's home directory is unknown.
+ */
 function homeOf(identity: SystemUser | null): Record<string, string> {
   if (identity === null || Bun.which("getent") === null) return {};
   const entry = runBlocking(["getent", "passwd", identity.name], { deadlineMs: BRIEF_MS_MAX });
@@ -197,7 +219,10 @@ function openLog(
   return { fileDescriptor, path, offset: fstatSync(fileDescriptor).size };
 }
 
-/** Creates a missing directory for the user. An existing one keeps its owner. */
+/**
+ * Creates a directory that belongs to the system user, if it is missing. An existing directory keeps its
+ * owner.
+ */
 function makeMissing(directory: string, identity: SystemUser | null, mode: number): void {
   if (existsSync(directory)) return;
   try {

@@ -1,24 +1,35 @@
 /**
- * Ends connections that do not finish their login. The postmaster limits the number of all its children together, so a few hundred such
- * connections keep a standby out although WAL senders are free. `pg_stat_activity` does not show them.
+ * Terminates connections that do not finish their login. The postmaster limits the total number of its
+ * children, so a few hundred such connections lock a standby out although WAL senders are free.
+ * `pg_stat_activity` does not show these connections.
  */
 import { type OwnProcess, postgresChildrenOf, readProcess, signalOwn } from "../../system/own-processes.ts";
 import { hostUptimeMs } from "./libc.ts";
 import { processTitle, TICK_MS } from "./process-table.ts";
 
-/** A younger login may be a sound one, such as that of the standby itself. */
+/**
+ * The age from which an unfinished login is treated as stalled. A younger login may be a healthy one, such as
+ * that of the standby that is locked out.
+ */
 const STALLED_MS = 1_000;
-/** The title of a client that owes its password. With `update_process_title = off` such a client is not recognized, and stays. */
+/**
+ * Matches the title of a process whose client has not sent its password yet. With `update_process_title =
+ * off` such a process is not recognized, and keeps running.
+ */
 const AUTHENTICATING = /^postgres: (?!(?:\S+: )?walsender ).*\(\d+\) authentication$/;
 const SIGHUP_BIT = 1n << 0n;
 const SIGTERM_BIT = 1n << 14n;
 
-/** The postmaster takes such an end for an ordinary one, so no other process is affected. @returns how many were ended. */
+/**
+ * Sends SIGTERM to the processes of stalled logins. The postmaster treats their exit as an ordinary one, so
+ * no other process is affected.
+ * @returns how many processes were signalled.
+ */
 export function endStalledLogins(postmaster: OwnProcess): number {
   const stalledBeforeMs = hostUptimeMs() - STALLED_MS;
   let ended = 0;
   for (const child of postgresChildrenOf(postmaster)) {
-    // The signal follows its check at once, because the login may go on at any moment.
+    // Each process is signalled right after it is checked, because its login may finish at any moment.
     if (child.startTicks * TICK_MS > stalledBeforeMs || !isLoggingIn(child.pid)) continue;
     signalOwn(child, "SIGTERM");
     ended += 1;
@@ -27,8 +38,9 @@ export function endStalledLogins(postmaster: OwnProcess): number {
 }
 
 /**
- * A child has the postmaster's command line until it has read a startup packet. So has a worker that has just been forked, but only a process
- * that waits for that packet accepts SIGTERM while it blocks SIGHUP (`StartupBlockSig` in PostgreSQL's source).
+ * Checks whether a child of the postmaster is still in its login. A child has the postmaster's command line
+ * until it has read a startup packet, but so has a worker that was just forked. Only a process that waits for
+ * the startup packet accepts SIGTERM while it blocks SIGHUP (`StartupBlockSig` in PostgreSQL's source).
  */
 function isLoggingIn(pid: number): boolean {
   const title = processTitle(pid) ?? "";

@@ -2,14 +2,20 @@ import { closeSync, openSync } from "node:fs";
 import { startDaemon } from "../../system/program.ts";
 import { STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
 
-/** Starts the next member like the previous one. It continues when this process ends. */
+/**
+ * Starts a new member process in the same way as the previous one was started. The new process keeps running
+ * when the supervisor exits.
+ */
 export function startMember({ command, environment, directory, outputFile }: StartedMember): void {
   const output = openOutput(outputFile) ?? "inherit";
   startDaemon(command, { output, directory, environment: { ...environment, [STAND_IN_VARIABLE]: "1" } });
   if (typeof output === "number") closeSync(output);
 }
 
-/** Null: there is none, or its file was opened with more rights than this process has. Then the supervisor's own log is used. */
+/**
+ * Opens the previous member's output file for appending. Returns null if there was no such file, or if this
+ * process lacks the permission to open it. The new member then writes to the supervisor's own log.
+ */
 function openOutput(file: string | null): number | null {
   try {
     return file === null ? null : openSync(file, "a");

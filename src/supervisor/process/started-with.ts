@@ -1,44 +1,65 @@
-/** The settings that a supervisor reads only at its start. A member that wants others replaces it (`successor.ts`). */
+/**
+ * The settings that a supervisor reads only when it starts. A member that needs other settings replaces the
+ * supervisor (`successor.ts`).
+ */
 import { createHash } from "node:crypto";
 import type { Environment } from "../../system/program.ts";
 import type { WatchdogMode } from "../failover/watchdog.ts";
 
 export interface StartedWith {
-  /** As it was named: after a major upgrade other programs are in use. Null: it was not. */
+  /**
+   * The directory of PostgreSQL's programs as it was given at the start, or null if none was given. After a
+   * major upgrade the supervisor uses other programs.
+   */
   readonly binDirectory: string | null;
-  /** Null: off. */
+  /** The watchdog's settings. Null if the watchdog is off. */
   readonly watchdog: { readonly mode: WatchdogMode; readonly device: string } | null;
-  /** As `environmentId` gives it. Null: a container, a service manager or a person has started it. */
+  /**
+   * The `environmentId` of the supervisor's environment. Null if a container, a service manager or a person
+   * started the supervisor.
+   */
   readonly environment: string | null;
 }
 
+/** The settings with which the member would start its supervisor. */
 export interface Wanted extends StartedWith {
-  /** Otherwise the member has found the programs by itself. */
+  /**
+   * True if the member's configuration names the directory of PostgreSQL's programs. False if the member has
+   * found the programs by itself.
+   */
   readonly namesPrograms: boolean;
 }
 
-/** The supervisor repeats its member's `environmentId`, so the two agree whatever is added to the environment on the way. */
+/**
+ * The variable in which a member passes the `environmentId` to the supervisor that it starts. The supervisor
+ * reports that value back, so the two agree whatever is added to the environment during the start.
+ */
 export const ENVIRONMENT_ID_VARIABLE = "GUACAMOLE_ENVIRONMENT_ID";
 
-/** These differ at each start by systemd or a shell, or are the member's own settings. */
+/**
+ * Matches the variables that have no effect on a supervisor. They differ at each start by systemd or a shell,
+ * or they are the member's own settings.
+ */
 const WITHOUT_EFFECT =
   /^(INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_.*|MEMORY_PRESSURE_.*|(MANAGER|MAIN)PID.*|_|SHLVL|(OLD)?PWD|GUACAMOLE_(?!LOG_).*)$/;
 
-/** A hash of the variables that have an effect on a supervisor and its programs. */
+/** Returns a hash of the environment variables that have an effect on a supervisor and its programs. */
 export function environmentId(environment: Environment): string {
   const lines = Object.entries(environment).filter(([name]) => !WITHOUT_EFFECT.test(name));
   return createHash("sha256").update(JSON.stringify(lines.sort())).digest("hex").slice(0, 16);
 }
 
-/** Without a watchdog its device is no setting. */
+/** Returns null if the watchdog is off, so that the device of an unused watchdog is not compared. */
 export function watchdogInUse(watchdog: NonNullable<StartedWith["watchdog"]>): StartedWith["watchdog"] {
   return watchdog.mode === "off" ? null : watchdog;
 }
 
 /**
- * The names of the settings that the supervisor lacks. One that no member has started has its own, so there only what `wanted` names counts.
+ * Returns the names of the settings in which the running supervisor differs from `wanted`. A supervisor that
+ * no member has started has settings of its own, so it is compared only in the settings that the member's
+ * configuration names.
  *
- * @param binDirectory the programs that it uses now.
+ * @param binDirectory the directory of the programs that the supervisor uses now.
  */
 export function settingsLacking(has: StartedWith, binDirectory: string, wanted: Wanted): string[] {
   const isOfMember = has.environment !== null;

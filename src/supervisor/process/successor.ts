@@ -1,4 +1,11 @@
-/** Replaces a supervisor of another release, or with other settings, while PostgreSQL runs (`roadmap/0002-failover.md`, *Replacing a supervisor*). */
+/**
+ * The new supervisor's side of replacing a supervisor of another release, or with other settings, while
+ * PostgreSQL keeps running (`roadmap/0002-failover.md`, *Replacing a supervisor*).
+ *
+ * Only one process may record pledges. So the new supervisor waits until the old one has no work, asks it to
+ * hand over, and then takes the lock of the data directory. A supervisor of release 0.2.0 cannot hand over,
+ * and is killed instead.
+ */
 
 import { closeSync, existsSync, readFileSync } from "node:fs";
 import { assert } from "../../base/assert.ts";
@@ -24,7 +31,7 @@ import type { StartedWith } from "./started-with.ts";
 export interface SuccessorOptions {
   readonly paths: StatePaths;
   readonly socketPath: string;
-  /** The other supervisor has it. */
+  /** The lock of the data directory, which the old supervisor still holds. */
   readonly lock: StateLock;
   /** Version and commit of this binary. */
   readonly release: string;
@@ -34,16 +41,28 @@ export interface SuccessorOptions {
   readonly log: Log;
 }
 
-/** How long to wait for a good moment. The member tries again later. */
+/**
+ * How long to wait for a moment at which the old supervisor can be replaced. If none comes, the member tries
+ * again later.
+ */
 const MOMENT_MS_MAX = 5_000;
 const LOOK_AGAIN_MS = 50;
-/** After a kill the kernel releases the lock as soon as it has removed the process. */
+/**
+ * How long to wait for the old supervisor's lock. After a kill, the kernel releases the lock as soon as it
+ * has removed the process.
+ */
 const LOCK_DEADLINE_MS = 10_000;
 const POLL_MS = 1;
-/** If its disk hangs, the kernel may keep the process for a while. */
+/**
+ * How long to wait for a killed supervisor to exit. If its disk hangs, the kernel may keep the process for
+ * longer.
+ */
 const END_MS_MAX = 500;
 
-/** Why the supervisor with this report cannot be replaced now: its work would have to start again. Null: it can. */
+/**
+ * Returns why the supervisor that sent this report cannot be replaced now, or null if it can. Work that a
+ * replacement interrupts would have to start again.
+ */
 export function whyBusy({
   work,
   postmaster,
@@ -52,7 +71,7 @@ export function whyBusy({
   busy,
 }: SupervisorReport): string | null {
   if (busy != null) return `the supervisor is replaced after this work: ${busy}`;
-  // Releases before 0.5.0 report only these two.
+  // Releases before 0.5.0 do not report `busy`, but only `upgrade` and `work`.
   if (upgrade?.state === "working") return "it is replaced once its step of the major upgrade is done";
   if (work !== null) return `the supervisor is replaced after this work: ${work.kind}`;
   if (postmaster?.isPromoted === true && hasStandbySignal === true)
@@ -61,15 +80,16 @@ export function whyBusy({
 }
 
 /**
- * Makes the running supervisor give up its place. When this resolves, this process has the lock, and the old one writes nothing more to
- * disk.
+ * Makes the running supervisor hand over to this process. When the promise resolves, this process has the
+ * lock, and the old supervisor writes nothing more to disk.
  *
- * @returns the old supervisor, which must be ended once this one answers.
- * @throws {Error} with the reason why the old one continues. Nothing was done to it then.
+ * @returns the old supervisor, which must be killed once this one answers requests.
+ * @throws {Error} with the reason why the replacement failed. The old supervisor is then unaffected, unless
+ * the failure came after it was killed or had granted the handover.
  */
 export async function takePlace(options: SuccessorOptions): Promise<LockHolder> {
   const { paths, socketPath, lock, clock, log } = options;
-  // Problems that would prevent this one from starting must be found before the other is gone.
+  // A problem that would prevent this supervisor from starting must be found before the old one is gone.
   if (existsSync(paths.promisesFile))
     parseFencingState(readFileSync(paths.promisesFile, "utf8"), paths.promisesFile);
   const before = findLockHolder(paths);
@@ -102,9 +122,11 @@ export async function takePlace(options: SuccessorOptions): Promise<LockHolder> 
 }
 
 /**
- * Ends a supervisor, and waits without running anything else: until it is gone it has the watchdog device, and could record pledges.
+ * Kills a supervisor, and blocks this thread until that process is gone or `END_MS_MAX` has passed. Until it
+ * is gone, the process holds the watchdog device, and could record pledges.
  *
- * SIGKILL, because after SIGTERM one of the first release would continue under a lease, and treat its member as one that hangs.
+ * The signal is SIGKILL, because after SIGTERM a supervisor of release 0.2.0 would keep running under a
+ * lease, and would treat its member as hanging.
  */
 export function end({ pid, startTicks }: LockHolder): void {
   if (!isSameProcess(pid, startTicks)) return;
@@ -118,6 +140,10 @@ export function end({ pid, startTicks }: LockHolder): void {
   }
 }
 
+/**
+ * Waits until the old supervisor can be replaced, and returns its last report.
+ * @throws {Error} with the reason if no such moment comes in time.
+ */
 async function goodMoment(client: SupervisorClient, options: SuccessorOptions): Promise<SupervisorReport> {
   const { clock, release, startedWith } = options;
   const untilMs = clock.nowMs() + MOMENT_MS_MAX;
@@ -127,7 +153,8 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
     if (supervisor?.release === release && Bun.deepEquals(supervisor.startedWith, startedWith))
       throw new Error(`guacamole on disk is still release ${release}: restart the member`);
     const untold = seen.look.busy === undefined ? untoldJob(options) : null;
-    // At once: a backup that has just ended is known only to the old supervisor, until the leader has asked.
+    // The replacement is given up at once, instead of waiting for the job to finish. A backup that has just
+    // finished is known only to the old supervisor until the leader has asked for its result.
     if (untold !== null) throw new Error(`the supervisor is replaced after this work: ${untold}`);
     const why = whyBusy(seen.look) ?? whyLeaseIsShort(options);
     if (why === null) return seen.look;
@@ -136,16 +163,24 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
   }
 }
 
-/** Releases before 0.5.0 do not report a backup or a restore, but their files show it. */
+/**
+ * Returns a description of the backup or restore that the old supervisor is running, or null if there is
+ * none. Releases before 0.5.0 do not report these jobs, but their files show them.
+ */
 export function untoldJob({ paths, log }: Pick<SuccessorOptions, "paths" | "log">): string | null {
   if (notedProgram(paths.backupProgramFile, log) !== null) return JOBS.backup.doing;
   const read = readJson(paths.restoreFile);
   const { phase, lone } = ((read.ok ? read.value : null) ?? {}) as Partial<RestoreReport>;
-  // A restore without a cluster waits in its first phase for a member that may be gone.
+  // A restore without a cluster (`lone`) is no obstacle in its first phase, in which it waits for a member
+  // that may be gone.
   return phase === "recovering" || (phase === "copying" && lone === undefined) ? JOBS.restore.doing : null;
 }
 
-/** For a moment nobody enforces PostgreSQL's lease, and nobody renews it. The lease on disk must last much longer than that (F6). */
+/**
+ * Returns why the primary's lease forbids a replacement now, or null if it does not. During a replacement
+ * there is a moment in which nobody enforces or renews the lease. So the lease on disk must last much longer
+ * than that moment (invariant F6 in `roadmap/0002-failover.md`).
+ */
 function whyLeaseIsShort({ paths, hostTime }: SuccessorOptions): string | null {
   const { kept } = new LeaseFile(paths.leaseFile);
   if (!kept.ok) return kept.error;

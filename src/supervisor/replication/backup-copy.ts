@@ -1,6 +1,7 @@
 /**
- * Makes the copy for a clone from a backup: brings the backup, verifies it, and lets it catch up. Only then does it get the name of a
- * clone's copy, so whatever is cut short before is removed as a whole.
+ * Creates the data of a clone from a backup: copies the backup, verifies the copy, and replays WAL until the
+ * copy has caught up with the primary. Only then is the copy renamed to the clone's work directory. So a copy
+ * that is interrupted earlier is always removed completely.
  */
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -42,21 +43,27 @@ import { catchUp } from "./catch-up.ts";
 export interface BackupCopyRun {
   readonly backup: BackupToClone;
   readonly clusterId: ClusterId;
-  /** Of the primary's major. */
+  /** The PostgreSQL programs of the primary's major version. */
   readonly programs: Installation;
-  /** As in `CloneRun`. */
+  /**
+   * The separate WAL directory, which `pg_wal` will link to. Null if the WAL is to be inside the data
+   * directory.
+   */
   readonly walDirectory: string | null;
   readonly primary: ReplicationConnection;
-  /** @throws {PrimaryAway} */
+  /** Queries the primary. @throws {PrimaryUnreachable} if the primary cannot be reached. */
   readonly askPrimary: () => Promise<PrimaryFacts>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** With the process that syncs the copy, and tells no progress. */
+  /**
+   * Called with the ID of the process that syncs the copy to disk, because that process reports no progress
+   * itself.
+   */
   readonly onSyncing: (pid: number) => void;
   readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
 }
 
-/** It says nothing of the backup. */
+/** The primary cannot be reached. This failure is no evidence against the backup. */
 export class PrimaryAway extends RequestRefused {}
 
 const MEASURE_EVERY_MS = 1_000;
@@ -67,7 +74,7 @@ function ownPaths(paths: StatePaths): StatePaths {
   return pathsForCopy(paths, `${paths.dataDirectory}.from-backup`, join(paths.stateDirectory, "clone"));
 }
 
-/** Ends and removes what an attempt has left. */
+/** Kills the programs and servers that an attempt has left running, and removes the attempt's files. */
 async function removeBackupCopy(options: CopyOptions): Promise<void> {
   const paths = ownPaths(options.paths);
   endLeftProgram(paths.restoreProgramFile, options.log);
@@ -77,12 +84,12 @@ async function removeBackupCopy(options: CopyOptions): Promise<void> {
 }
 
 /**
- * One attempt at a time. A program that waits for a storage may not even end when it is killed, so nothing but the next attempt waits long
- * for one that is over.
+ * Copies backups for clones, one attempt at a time. A program that waits for its storage may not exit even
+ * when it is killed. So only the next attempt waits long for the cleanup of a finished attempt.
  */
 export class BackupCopies {
   readonly #options: CopyOptions & { readonly clock: Clock };
-  /** Resolves when nothing of the last attempt runs any more. */
+  /** Resolves when nothing of the last attempt is running, and its cleanup is over. */
   #cleared: Promise<void> = Promise.resolve();
   #isRemoving = false;
 
@@ -90,21 +97,22 @@ export class BackupCopies {
     this.#options = options;
   }
 
-  /** The space of the last attempt is not free yet. */
+  /** True while the files of the last attempt are being removed, so that their disk space is not free yet. */
   get isRemoving(): boolean {
     return this.#isRemoving;
   }
 
-  /** Removes what an earlier supervisor has left. */
+  /** Removes the remains of an attempt by an earlier supervisor. */
   async recover(): Promise<void> {
     const { stateDirectory, restoreDirectory } = ownPaths(this.#options.paths);
     if (existsSync(stateDirectory) || existsSync(restoreDirectory)) await this.#clear(Promise.resolve());
   }
 
   /**
-   * Fills `cloneWorkDirectory` as `runBaseBackup` does, and records its tablespaces in `clonePlacesFile`.
+   * Fills `cloneWorkDirectory` as `runBaseBackup` does, and records the paths of the copy's tablespaces in
+   * `clonePlacesFile`.
    *
-   * @throws {RequestRefused} `program-failed` if this backup is of no use.
+   * @throws {RequestRefused} `program-failed` if this backup cannot be used.
    */
   async copy(run: BackupCopyRun): Promise<void> {
     const { backup, walDirectory, signal } = run;
@@ -129,7 +137,7 @@ export class BackupCopies {
     } catch (error) {
       const isCancelled = signal.aborted;
       await this.#clear(building);
-      // Never in the background: the next clone uses this directory.
+      // The WAL directory is never removed in the background, because the next clone uses the same directory.
       if (walDirectory !== null) await rm(walDirectory, { recursive: true, force: true });
       if (isCancelled) throw cancelled;
       if (error instanceof PrimaryAway) throw error;
@@ -141,10 +149,13 @@ export class BackupCopies {
     await this.#clear(building);
   }
 
-  /** Waits for a short time. The rest goes on in the background. */
+  /**
+   * Cleans up after an attempt. The call waits only for a limited time, and the rest of the cleanup continues
+   * in the background.
+   */
   async #clear(building: Promise<void>): Promise<void> {
     const { clock, log } = this.#options;
-    // Its failure is the clone's, and is reported there.
+    // A failure of `building` is ignored, because `copy` reports it as the failure of the clone.
     const ended = Promise.allSettled([building]);
     const isLate = (await Promise.race([ended, clock.sleep(ENDING_MS_MAX)])) === undefined;
     if (isLate) log.warn("supervisor.clone.not-removed", { problem: "a program of the clone does not end" });
@@ -152,7 +163,7 @@ export class BackupCopies {
     const removed = removeBackupCopy(this.#options).finally(() => {
       this.#isRemoving = false;
     });
-    // A program that ends late may have written more.
+    // A program that exits late may have written more files, so the removal is repeated after its exit.
     const cleared = isLate ? removed.then(() => ended).then(() => removeBackupCopy(this.#options)) : removed;
     this.#cleared = cleared.catch((error: unknown) =>
       log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }),
@@ -162,8 +173,9 @@ export class BackupCopies {
 }
 
 /**
- * For a clone that replaces nothing. Where `member reinit` could not name the data to go, only replaced data beside a copy shows that the
- * copy is new (`isToBeReplaced`). Without this empty directory another clone would follow, from the primary.
+ * Creates an empty directory under the name for replaced data, for a clone that replaces nothing. If `member
+ * reinit` could not identify the data to replace, only replaced data beside a copy shows that the copy is new
+ * (`isToBeReplaced`). Without this empty directory, another clone would follow, from the primary.
  */
 export function leaveEmptyAside(paths: StatePaths, clusterId: ClusterId): void {
   const { restoreDirectory: made } = ownPaths(paths);
@@ -172,7 +184,10 @@ export function leaveEmptyAside(paths: StatePaths, clusterId: ClusterId): void {
   renameDurably(made, paths.asideDirectory);
 }
 
-/** What a command has printed may contain a key, so it stays out of the member's status. */
+/**
+ * Returns the message for an error. The output of a failed command may contain a secret key, so it is written
+ * to a file and stays out of the member's status.
+ */
 function explain(error: unknown, { stateDirectory }: StatePaths): string {
   if (!(error instanceof CommandFailed)) return messageOf(error);
   const file = join(stateDirectory, "clone.log");
@@ -193,14 +208,15 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
     const [, newer] = [...homes].find(([oid]) => !present.includes(oid)) ?? [];
     if (newer !== undefined) throw new Error(`the tablespace in ${newer} was created after the backup`);
   };
-  // A tablespace that the primary no longer has is dropped during the replay, and its directory may be gone.
+  // A tablespace that the primary has dropped is placed in the work directory. Replay will drop it too, and
+  // its original directory may be gone.
   const copying = { ...options, homeFor: (oid: string) => homes.get(oid) ?? workDirectory };
   await requireFit(copying, backup);
   if (backup.source.kind === "directory") requireTablespaces(backup.source.value);
   const sizes = () => [copy, ...tablespacesOf(copy)].map(bytesIn);
   await measuring(run, "copying", sizes, copyBackup(copying, backup.source, signal));
   requireTablespaces(copy);
-  // pgBackRest compares checksums while it restores.
+  // Only a backup in a directory needs verifying, because pgBackRest compares checksums while it restores.
   if (backup.source.kind === "directory") await verify(copy, run);
   const control = await controlOf(programs, copy);
   requireOfCluster(control, backup.systemIdentifier);
@@ -220,7 +236,10 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   if (!synced.ok) throw new Error(synced.error.message);
 }
 
-/** For a program that tells no progress. */
+/**
+ * Waits for `work`, and meanwhile reports the bytes that `measure` finds as its progress. This is for
+ * programs that report no progress themselves.
+ */
 async function measuring<T>(
   run: BackupCopyRun,
   doing: string,
@@ -229,7 +248,7 @@ async function measuring<T>(
 ): Promise<T> {
   const ended = work.then(() => true);
   while ((await Promise.race([ended, run.clock.sleep(MEASURE_EVERY_MS)])) !== true && !run.signal.aborted) {
-    // What is missing, or is being moved, is measured next time.
+    // A measurement fails if a file is missing or being moved. It is then skipped until the next iteration.
     const sizes = await Promise.allSettled(measure());
     const doneBytes = sizes.reduce((sum, size) => sum + (size.status === "fulfilled" ? size.value : 0), 0);
     run.onProgress(doing, { doneBytes, totalBytes: Math.max(doneBytes, run.backup.bytes) });
@@ -237,12 +256,15 @@ async function measuring<T>(
   return work;
 }
 
-/** See proc_pid_io(5). */
+/** Returns the number of bytes that a process has read. See proc_pid_io(5). */
 async function bytesReadBy(pid: number): Promise<number> {
   return Number(/^rchar: (\d+)/.exec(await readFile(`/proc/${pid}/io`, "utf8"))?.[1] ?? 0);
 }
 
-/** The copy is verified, not the backup: so is what went wrong on the way. Its WAL comes from the archive. */
+/**
+ * Verifies the copy against the backup's manifest. Verifying the copy instead of the backup also detects
+ * damage from the transfer. The WAL is not verified, because it comes from the archive.
+ */
 async function verify(copy: string, run: BackupCopyRun): Promise<void> {
   const { programs, signal, onProgress } = run;
   const tellsProgress = programs.major >= 16;
@@ -269,7 +291,8 @@ async function makeWalDirectory(
   copy: string,
   { walDirectory: separate, signal }: BackupCopyRun,
 ): Promise<void> {
-  // After a cancellation the separate directory may be the next clone's.
+  // After a cancellation, the separate WAL directory may already belong to the next clone, and must not be
+  // touched.
   signal.throwIfAborted();
   const wal = join(copy, "pg_wal");
   if (separate !== null) await rm(separate, { recursive: true, force: true });

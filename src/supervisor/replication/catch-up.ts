@@ -1,8 +1,11 @@
 /**
- * Brings the copy of a backup up to date: with WAL from the archive, and with the rest from the primary.
+ * Brings the copy of a backup up to date, first with WAL from the archive, and then by streaming the rest
+ * from the primary.
  *
- * The files are named by the primary's history, checked, and handed to the server a few at a time. So it never reads past a fork, and a
- * week of WAL needs no more room than an hour. It is done when it has replayed the primary's own stream, which continues only its own WAL.
+ * The names of the WAL files follow from the primary's timeline history. Each file is checked, and only a few
+ * at a time are put into the inbox of a `SealedStandby`. So that server never replays diverged WAL, and a
+ * week of WAL needs no more disk space than an hour. The copy is complete when it has replayed WAL streamed
+ * from the primary, because that stream can only continue the primary's history.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -31,7 +34,10 @@ import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segment
 
 export interface CatchUp {
   readonly binDirectory: string;
-  /** The copy. Its `pg_wal` is empty: the backup's own WAL may go on past a fork. */
+  /**
+   * The copy's data directory. Its `pg_wal` must be empty, because the WAL in the backup may continue past
+   * the point where the primary's history diverged.
+   */
   readonly dataDirectory: string;
   readonly workDirectory: string;
   readonly backup: BackupToClone;
@@ -43,11 +49,16 @@ export interface CatchUp {
   readonly onProgress: (doing: string, progress: CopyProgress | null) => void;
 }
 
-/** Fetched files are checked here. */
+/**
+ * The directory into which WAL files are fetched, and where they are checked before they move to the inbox.
+ */
 const UNCHECKED = "pg_wal/guacamole-unchecked";
 const REPLAYING = "replaying the archive";
 const INBOX_FILES_MAX = 8;
-/** Of a server that looks for the same WAL. */
+/**
+ * Replay is treated as stuck when the server has requested the same missing segment more often than this
+ * limit.
+ */
 const MISSES_MAX = 50;
 const STREAM_MISSES_MAX = 10;
 const ROUNDS_MAX = 10;
@@ -55,14 +66,18 @@ const POLL_MS = 20;
 const FETCHES_MAX = 3;
 const FETCH_AGAIN_MS = 1_000;
 
-/** @throws {Error} with the reason. */
+/**
+ * Replays WAL on the copy until it has caught up with the primary.
+ * @throws {Error} with the reason if the copy cannot catch up.
+ */
 export async function catchUp(run: CatchUp): Promise<void> {
   const { dataDirectory } = run;
   const places = [INBOX, UNCHECKED].map((each) => join(dataDirectory, each));
   for (const place of places) mkdirSync(place, { mode: 0o700 });
   run.onProgress(REPLAYING, null);
   await bringHistories(run);
-  // WAL names a new tablespace by its path, where the member's own data may lie. Without a link to it replay ends before it writes there.
+  // A WAL record that creates a tablespace contains its path, and the member's present data may be at that
+  // path. With `pg_tblspc` read-only, replay cannot create the link, and stops before it writes there.
   const links = join(dataDirectory, "pg_tblspc");
   chmodSync(links, 0o500);
   try {
@@ -73,7 +88,11 @@ export async function catchUp(run: CatchUp): Promise<void> {
   for (const place of places) rmSync(place, { recursive: true });
 }
 
-/** The primary may remove a file after the archive was asked for it, and cannot send all of its earlier timelines. Then the archive is asked again. */
+/**
+ * Replays the archive and then streams from the primary, in several rounds if streaming gets stuck. The
+ * primary may remove a segment after the archive was asked for it, and cannot send all WAL of its earlier
+ * timelines. In both cases the next round asks the archive again.
+ */
 async function replay(run: CatchUp, label: Label): Promise<void> {
   let nextLsn = label.fromLsn;
   for (let round = 1; ; round += 1) {
@@ -82,13 +101,18 @@ async function replay(run: CatchUp, label: Label): Promise<void> {
     if (stuck === null) return;
     if (round === ROUNDS_MAX) throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
     const wanted = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
-    // At its first start the server wants the checkpoint, and then the WAL before it.
+    // While `backup_label` exists, the missing segment does not show where to continue. At its first start
+    // the server requests the checkpoint record first, and then the WAL before it.
     const hasBegun = !existsSync(join(run.dataDirectory, "backup_label"));
     nextLsn = hasBegun && wanted !== null ? wanted.startLsn : endLsn;
   }
 }
 
-/** From the primary. If the archive has another history under such a name, its WAL of that timeline is another server's. */
+/**
+ * Fetches the timeline history files from the primary into the copy's `pg_wal`. If the archive has a
+ * different history under the same file name, the archive's WAL of that timeline comes from another server,
+ * and the catch-up fails.
+ */
 async function bringHistories(run: CatchUp): Promise<void> {
   const { binDirectory, dataDirectory, backup, control, primary, signal } = run;
   const timelines: readonly TimelineId[] = [
@@ -105,7 +129,8 @@ async function bringHistories(run: CatchUp): Promise<void> {
       throw new Error(`the archive contains timeline ${timeline} from another server`);
     const asked = await askHistory(binDirectory, primary, timeline, signal);
     if (asked.ok && isExpected(asked.value)) writeDataFile(join(dataDirectory, "pg_wal", name), asked.value);
-    // A server need not have the files of its earlier timelines.
+    // Only the current timeline's history is required, because a server need not have the history files of
+    // its earlier timelines.
     else if (timeline === backup.timeline)
       throw new Error(
         `the primary cannot provide ${name}: ${asked.ok ? "its timeline history is different" : asked.error}`,
@@ -113,7 +138,7 @@ async function bringHistories(run: CatchUp): Promise<void> {
   }
 }
 
-/** Where the replay of a backup begins. */
+/** The positions in `backup_label`: the LSN at which replay starts, and the LSN of the checkpoint record. */
 interface Label {
   readonly fromLsn: Lsn;
   readonly checkpointLsn: Lsn;
@@ -127,7 +152,10 @@ function readLabel(dataDirectory: string): Label {
   return { fromLsn, checkpointLsn: checkpoint.value };
 }
 
-/** @returns where the archive ends. */
+/**
+ * Replays WAL from the archive, from the segment of `nextLsn` on.
+ * @returns the start of the first segment that was not fetched from the archive.
+ */
 async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, nextLsn: Lsn): Promise<Lsn> {
   const { dataDirectory, backup, control, onProgress } = run;
   const { walSegmentBytes: bytes } = control;
@@ -145,15 +173,17 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
         doneBytes,
         totalBytes: Math.max(doneBytes, flushedLsn - fromLsn),
       });
-      // The primary still writes that file.
+      // A segment that ends after `flushedLsn` cannot be in the archive, because the primary is still writing
+      // it.
       if (segment === undefined || at + bytes > flushedLsn || !(await bringSegment(run, segment))) break;
       last = segment.name;
-      // The server reads the checkpoint first, however far that is from the start.
+      // The server is started only once the inbox has the checkpoint record. The server reads that record
+      // first, however far it is from the start of replay.
       if (at <= checkpointLsn) continue;
       standby ??= new SealedStandby(serverOf(run, null));
       await until(run, standby, () => readdirSync(inbox).length < INBOX_FILES_MAX);
     }
-    // Without a server the files stay in the inbox, for the next one.
+    // If no server was started, the fetched files stay in the inbox for the next server.
     if (standby === null || last === null) return at as Lsn;
     const taken = join(dataDirectory, "pg_wal", last);
     await until(run, standby, () => existsSync(taken));
@@ -164,7 +194,10 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
   }
 }
 
-/** Puts a file into the inbox. @returns false if the archive ends before it, and the primary has it. */
+/**
+ * Fetches a segment from the archive, checks it, and moves it into the inbox.
+ * @returns false if the archive does not provide a valid segment, but the primary still has that segment.
+ */
 async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean> {
   const { dataDirectory, backup, control, clock } = run;
   for (let fetches = 1; ; fetches += 1) {
@@ -185,7 +218,10 @@ async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean>
   }
 }
 
-/** Two servers may leave a timeline at the same place, and take the same number. */
+/**
+ * Throws if the archive's WAL of the primary's timeline was written by another server. Two servers may branch
+ * off a timeline at the same LSN, and choose the same number for their new timelines.
+ */
 function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
   const beganAt = backup.ancestors.at(-1)?.endLsn;
   if (beganAt === undefined || backup.timelineMark === undefined) return;
@@ -194,13 +230,17 @@ function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
     throw new Error(`the archive contains timeline ${backup.timeline} from another server`);
 }
 
-/** @returns the file. Null: the archive does not give it. */
+/**
+ * Fetches one file from the archive.
+ * @returns the file's path, or null if the archive does not provide the file.
+ */
 async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string): Promise<string | null> {
   const path = `${UNCHECKED}/${wal}`;
   const file = join(dataDirectory, path);
   rmSync(file, { force: true });
   const restoreCommand = withAbsolutePath(backup.restoreCommand, dataDirectory);
-  // pgBackRest reads the control file of the data directory that its configuration names, and a new member has none.
+  // pgBackRest reads the control file of the data directory that its configuration names. A new member has no
+  // such file, so pgBackRest is pointed at the copy.
   const environment = { PGBACKREST_PG1_PATH: dataDirectory };
   const isFetched = await fetchFromArchive({
     dataDirectory,
@@ -216,14 +256,18 @@ async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string
 }
 
 /**
- * The goal is taken after the member's own server has stopped, so the copy gets each commit that it acknowledged (F1).
+ * Streams from the primary up to the primary's current flush LSN. That LSN is read after the member's own
+ * server has stopped, so the copy gets every commit that this member has acknowledged (invariant F1 in
+ * `roadmap/0002-failover.md`).
  *
- * @returns what the server does not get from the primary. Null: the goal is reached.
+ * @returns the segment that the server does not get from the primary, with the reason. Null if the copy has
+ * reached the LSN.
  */
 async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal" | "problem"> | null> {
   run.onProgress("streaming the rest from the primary", null);
   const { flushedLsn } = await run.askPrimary();
-  // Replay ends before the next record, which the primary's write test makes at the latest.
+  // Replay stops only when it sees the next record after that LSN. On an idle primary, guacamole's write test
+  // produces such a record.
   await using standby = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
   await until(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
   const { hasReachedGoal, wantedWal, problem } = standby;

@@ -1,3 +1,7 @@
+/**
+ * Checks whether there is disk space for a clone beside the present data, and removes data to free that
+ * space.
+ */
 import { realpathSync } from "node:fs";
 import { lstat, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -9,17 +13,20 @@ import { MARKER } from "../../postgres/data-conventions.ts";
 import { removeTablespaces, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { removeSeparateWal } from "./separate-wal.ts";
 
-/** A copy is a little larger than the original, because it includes WAL. */
+/**
+ * The extra space for the WAL that a copy includes, which makes the copy a little larger than the original.
+ */
 const WAL_BYTES = 128 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 const CONNECT_MS_MAX = 3_000;
-/** The files that identify the directory as guacamole's. */
+/** The files that identify a data directory as guacamole's. `removeData` does not remove them. */
 const KEPT: ReadonlySet<string> = new Set(["PG_VERSION", MARKER]);
 
 /**
- * Whether there is space for a second copy of a data directory beside it, judged by its present size: on each disk with a part of it.
+ * Checks whether a second copy of a data directory fits beside it, judged by its present size. Each disk that
+ * holds a part of the data is checked.
  *
- * @returns null if there is, otherwise a sentence with both sizes.
+ * @returns null if the copy fits, and otherwise a sentence with the needed and the free space.
  */
 export async function whyNoRoomBeside(dataDirectory: string): Promise<string | null> {
   const wal = join(dataDirectory, "pg_wal");
@@ -34,7 +41,10 @@ export async function whyNoRoomBeside(dataDirectory: string): Promise<string | n
   return `a new clone next to ${lack.place} needs about ${megabytes(lack.bytes)}, but only ${megabytes(lack.freeBytes)} are free`;
 }
 
-/** Whether a server can be copied: nothing is removed for a clone that cannot even start. */
+/**
+ * Checks whether a server accepts TCP connections, so that no data is removed for a clone that cannot even
+ * start.
+ */
 export async function isReachable(
   { host, port, addresses = [host] }: Upstream,
   clock: Clock,
@@ -45,18 +55,20 @@ export async function isReachable(
     await within(connecting, CONNECT_MS_MAX, { clock, what: `${host}:${port}` });
     return true;
   } catch {
-    // Whatever the reason, there is nothing to copy from now.
+    // Whatever the reason for the failure, the server cannot be copied at present.
     return false;
   }
 }
 
 /**
- * Removes the data on all its disks, but not the files that identify the directory.
+ * Removes a data directory's contents on all its disks, except the files that identify the directory.
  *
- * @param other the other data directory of this member. Its WAL and tablespaces stay, even if both directories have links to them.
+ * @param other the other data directory of this member. Its WAL and tablespaces stay, even if both
+ * directories have links to them.
  */
 export async function removeData(dataDirectory: string, other: string): Promise<void> {
-  // The links to these are removed last, so that an interrupted removal can continue.
+  // The tablespaces and the separate WAL are removed before the links to them, so that an interrupted removal
+  // can continue.
   await removeTablespaces(dataDirectory, [other]);
   await removeSeparateWal(dataDirectory, other);
   const names = (await readdir(dataDirectory)).filter((name) => !KEPT.has(name));

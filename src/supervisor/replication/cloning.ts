@@ -1,3 +1,10 @@
+/**
+ * Creates a member's data directory, with `initdb` or as a clone.
+ *
+ * A clone is built in a work directory, and the old data is set aside only when the copy is complete. Before
+ * that swap, the supervisor writes a record from which the next supervisor can finish the swap after a crash.
+ * The old data is removed before the copy only if there is no space for both, and the request allows it.
+ */
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -32,11 +39,14 @@ import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
 import { keptWalOf, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
-/** A primary that is away for a moment does not cost hours of replay. */
+/**
+ * How often the primary is queried before a clone from a backup fails. A primary that is unreachable for a
+ * moment must not waste hours of replay.
+ */
 const ASKS_MAX = 10;
 const ASK_AGAIN_MS = 1_000;
 
-/** Creates data where there is none: with initdb, or as a clone of a running server or of a backup. */
+/** Creates the member's data, with `initdb`, or as a clone of a running server or of a backup. */
 export class Cloning {
   readonly #parts: Parts;
   readonly #paths: StatePaths;
@@ -44,7 +54,10 @@ export class Cloning {
   readonly #job: HostJob<CloneMark>;
   readonly #onReplaced: () => void;
 
-  /** @param onReplaced called once a copy is in place, and again after a crash. */
+  /**
+   * @param onReplaced is called when a copy has become the data directory, and again if that step is repeated
+   * after a crash.
+   */
   constructor(parts: Parts, onReplaced: () => void) {
     this.#onReplaced = onReplaced;
     this.#parts = parts;
@@ -73,7 +86,10 @@ export class Cloning {
     return [this.#paths.dataDirectory, this.#paths.asideDirectory];
   }
 
-  /** Only places that a clone has recorded are removed: a name proves nothing. */
+  /**
+   * Removes the tablespace copies of an unfinished clone. Only paths that a clone has recorded are removed,
+   * because a directory's name does not prove that it is such a copy.
+   */
   #removeUnfinishedCopies(): void {
     const read = readJson(this.#paths.clonePlacesFile);
     if (!read.ok)
@@ -86,7 +102,7 @@ export class Cloning {
     removeDurably(this.#paths.clonePlacesFile);
   }
 
-  /** The present data is complete, so the replaced copy is removed. */
+  /** Removes the replaced data that an earlier clone has set aside. The present data must be complete. */
   async discardAside(): Promise<void> {
     this.#requireAsideOurs();
     const { asideDirectory, dataDirectory } = this.#paths;
@@ -95,7 +111,10 @@ export class Cloning {
     await rm(asideDirectory, { recursive: true, force: true });
   }
 
-  /** Somebody may have put other data under the name of guacamole's old copy. */
+  /**
+   * Throws if the directory for replaced data is not guacamole's. Somebody may have put other data under that
+   * name.
+   */
   #requireAsideOurs(): void {
     const { asideDirectory } = this.#paths;
     if (!existsSync(asideDirectory) || ownDirectory(asideDirectory) !== null) return;
@@ -124,8 +143,9 @@ export class Cloning {
   }
 
   /**
-   * Copies a running server. A standby that runs here is stopped only when the copy is known to start. The copy is made after that, so it
-   * has every commit that this standby has acknowledged (F1).
+   * Clones a running server or a backup. If a standby runs on this host, it is stopped only after the checks
+   * that the copy can start. The copy is made after that stop, so it has every commit that the standby has
+   * acknowledged (invariant F1 in `roadmap/0002-failover.md`).
    */
   async clone(request: CloneRequest): Promise<void> {
     const { fencing, task, log } = this.#parts;
@@ -140,7 +160,8 @@ export class Cloning {
     const { data, task, log, endStandby } = this.#parts;
     const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
     const workWal = walDirectory === null ? null : walWorkDirectory(walDirectory);
-    // Until it is stopped, a running standby is reported as one.
+    // While the standby still runs, the clone is not reported as work in progress, so that the server is
+    // reported as a standby.
     if (!data.isRunning) task.begin("clone", "connecting to the source server");
     const requireWanted = (): void => {
       if (signal.aborted) throw unavailable("the clone was cancelled");
@@ -158,7 +179,8 @@ export class Cloning {
       if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
       if (data.isRunning) {
-        // If the present data must be removed first, there may be no space even for the first bytes.
+        // The test is skipped if the present data must be removed first, because there may be no space even
+        // for the first bytes.
         if (!mustRemoveFirst && !("backup" in run)) requireSuccess(await tryBaseBackup(run));
         requireWanted();
         await endStandby();
@@ -173,7 +195,7 @@ export class Cloning {
       if (!("backup" in run) && request.source.outside !== undefined) await replaceSourceFiles(run, log);
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
-      // A pledge or a stop may have come while the old copy was removed.
+      // A pledge or a stop may have cancelled the clone while the earlier replaced data was being removed.
       requireWanted();
       if (backup !== undefined && data.contents().kind === "absent")
         leaveEmptyAside(this.#paths, request.clusterId);
@@ -188,7 +210,8 @@ export class Cloning {
       this.#job.save(mark);
       this.#putInPlace(mark);
     } finally {
-      // What appears under these names later is not this copy's.
+      // Once none of the recorded tablespace paths exists, the record is removed. Whatever appears at those
+      // paths later does not belong to this copy.
       if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
     }
   }
@@ -250,7 +273,8 @@ export class Cloning {
       if (asked.ok) return asked.value;
       if (signal.aborted || (tries === 1 && !(await isReachable(source, clock))))
         throw new PrimaryAway("unavailable", asked.error);
-      // `pg_basebackup` needs no database, and may get in.
+      // The primary is reachable but cannot be queried, so this attempt fails. `pg_basebackup` needs no
+      // database, and may still be able to connect.
       if (tries === 1)
         throw new RequestRefused("program-failed", `the primary cannot be queried: ${asked.error}`);
       await clock.sleep(ASK_AGAIN_MS);
@@ -276,7 +300,11 @@ export class Cloning {
     return this.#parts.configuration.connection(source, "guacamole_clone", database);
   }
 
-  /** The old data stays until the new data streams, if there is space for both. @throws {RequestRefused} if there is not, and it must stay. */
+  /**
+   * Decides whether the old data must be removed before the copy. If there is space for both, the old data
+   * stays until the new data streams.
+   * @throws {RequestRefused} if the space is lacking, and the old data must stay.
+   */
   async #mustRemoveFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
     const { clock, data } = this.#parts;
     if (replace === null || data.contents().kind !== "ours") return false;
@@ -302,7 +330,10 @@ export class Cloning {
     data.forgetControl();
   }
 
-  /** The record is damaged, and the data directory may already contain the copy, of an unknown epoch. */
+  /**
+   * Handles a damaged clone record. The data directory may already contain the copy, from an unknown epoch,
+   * so it is flagged as needing a new clone.
+   */
   #distrust(damage: string): void {
     removeDurably(this.#paths.clonePlacesFile);
     const half = { kind: "foreign", detail: "an incomplete clone" } as const;
@@ -311,11 +342,14 @@ export class Cloning {
     this.#job.save(null);
   }
 
-  /** Puts a complete clone in its place. After a crash it continues where it stopped. */
+  /**
+   * Makes a complete clone the data directory, and sets the old data aside. After a crash, another call
+   * continues where the first one stopped.
+   */
   #putInPlace(reign: CloneMark): void {
     const { fencing, data, installation, log } = this.#parts;
     const { dataDirectory, asideDirectory: keepOldAt, cloneWorkDirectory: incoming } = this.#paths;
-    // The copy is complete, and its tablespaces are data from here on.
+    // The copy is complete, so its tablespaces must not be removed as those of an unfinished clone.
     removeDurably(this.#paths.clonePlacesFile);
     const beforeOldLeaves = () => rmSync(keepOldAt, { recursive: true, force: true });
     try {
@@ -327,7 +361,8 @@ export class Cloning {
         beforeOldLeaves,
       });
     } catch (error) {
-      // The old data may be started again, and the next supervisor must not replace it by a copy that is older by then.
+      // If the copy was not moved, the clone record is deleted. The old data may be started again, and the
+      // next supervisor must not replace it with a copy that is outdated by then.
       if (existsSync(incoming)) this.#job.save(null);
       throw error;
     }
@@ -346,12 +381,13 @@ export class Cloning {
 
 type CloneRequest = SupervisorRequest<"clone">;
 
+/** The record on disk of a complete copy that is about to become the data directory. */
 interface CloneMark {
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
-  /** Absent: a supervisor of an older release made the copy. */
+  /** The random ID of the new data. Absent if a supervisor of an older release made the copy. */
   readonly dataId?: string;
   readonly formerDataId?: string | undefined;
-  /** Absent: the WAL is in the data directory. */
+  /** The separate WAL directory. If absent, the WAL is in the data directory. */
   readonly walDirectory?: string;
 }

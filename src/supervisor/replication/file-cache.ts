@@ -1,6 +1,7 @@
 /**
- * Finds blocks of relations in the kernel's cache, and reads them into it. The supervisor does so because the cache is charged to the reader's
- * control group, which must be PostgreSQL's. Whatever may wait for a disk is asynchronous, and no file stays open after a request.
+ * Finds which blocks of relations are in the kernel's page cache, and reads blocks into that cache. The
+ * supervisor does this work because the cache is charged to the reader's control group, which must be
+ * PostgreSQL's. Every call that may wait for a disk is asynchronous, and no file stays open after a request.
  */
 import { constants, type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,12 +9,16 @@ import { type FilePart, PART_BLOCKS, type Run, type SeenPart } from "../../clust
 import { unlessMissing } from "../../disk/missing.ts";
 import { areCached, stopReadAhead } from "../process/libc.ts";
 
-/** Null: the relation was dropped or rewritten, is unlogged, or is not replayed yet. A new access time would make a mapping wait for the disk. */
+/**
+ * Opens a relation's file. Returns null if the file is missing, because the relation was dropped or
+ * rewritten, is unlogged, or is not replayed yet. `O_NOATIME` is needed because updating the access time
+ * would make `mmap` wait for the disk.
+ */
 function openRelation(dataDirectory: string, path: string): Promise<FileHandle | null> {
   return unlessMissing(open(join(dataDirectory, path), constants.O_RDONLY | constants.O_NOATIME));
 }
 
-/** The answer has an entry for each part, in the same order. */
+/** Returns which blocks of each file part are in the page cache, in the order of `parts`. */
 export async function findCached(dataDirectory: string, parts: readonly FilePart[]): Promise<SeenPart[]> {
   const found: SeenPart[] = [];
   for (const { path, offset, blockBytes } of parts) {
@@ -27,7 +32,10 @@ export async function findCached(dataDirectory: string, parts: readonly FilePart
   return found;
 }
 
-/** A run beyond the end of a truncated file reads nothing. */
+/**
+ * Reads runs of adjacent blocks of one file into the page cache. A run beyond the end of a truncated file
+ * reads nothing.
+ */
 export async function readRuns(dataDirectory: string, path: string, runs: readonly Run[]): Promise<void> {
   await using file = await openRelation(dataDirectory, path);
   if (file === null) return;

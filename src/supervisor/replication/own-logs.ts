@@ -1,19 +1,27 @@
 /**
- * PostgreSQL's logging collector writes into the data directory by default, which a rewind or a clone replaces with the source's. The
- * failed primary's log is the one that explains a failover, so it stays, and the source's goes. Nothing here throws: no repair fails for a log.
+ * Preserves this server's log files across a rewind or a clone. By default, PostgreSQL's logging collector
+ * writes into the data directory, which a rewind or a clone replaces with the source's. The failed primary's
+ * log is the one that explains a failover, so it is preserved, and the logs copied from the source are
+ * removed. No exported function throws, because no repair may fail over a log file.
  */
 import { existsSync, lstatSync, mkdirSync, readdirSync, renameSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 
-/** As the default of `log_filename` has them, and the usual ones. Other files are the owner's. */
+/**
+ * Matches the file names of the default `log_filename` and of its usual variants. Any other file is the
+ * operator's, and is not touched.
+ */
 const COLLECTED = /^postgresql.*\.(?:log|csv|json)$/;
 
-/** The default of `log_directory`. */
+/** Returns the default `log_directory` of a data directory. */
 export const logsOf = (dataDirectory: string): string => join(dataDirectory, "log");
 
-/** Before a rewind. @returns whether none is left in the data directory. */
+/**
+ * Moves the log files out of the data directory before a rewind.
+ * @returns true if no log file remains in the data directory.
+ */
 export function putLogsAside(dataDirectory: string, aside: string, log: Log): boolean {
   return tolerating(log, () => {
     if (collectedIn(logsOf(dataDirectory)).length === 0) return;
@@ -22,14 +30,17 @@ export function putLogsAside(dataDirectory: string, aside: string, log: Log): bo
   });
 }
 
-/** They stay where they are if the data has no directory for them. */
+/**
+ * Moves preserved log files back into the data directory. They stay where they are if the data directory has
+ * no log directory.
+ */
 export function putLogsBack(aside: string, dataDirectory: string, log: Log): void {
   tolerating(log, () => {
     if (isDirectory(logsOf(dataDirectory))) move(aside, logsOf(dataDirectory));
   });
 }
 
-/** Only for data in which every log is a copy. */
+/** Removes the log files of a data directory. Call it only if all of them were copied from the source. */
 export function dropCopiedLogs(dataDirectory: string, log: Log): void {
   const logs = logsOf(dataDirectory);
   tolerating(log, () => {
@@ -37,7 +48,10 @@ export function dropCopiedLogs(dataDirectory: string, log: Log): void {
   });
 }
 
-/** A file whose name is taken stays. */
+/**
+ * Moves log files between directories. A file whose name exists in the target stays, and the function throws
+ * after it has moved the others.
+ */
 function move(from: string, to: string): void {
   const taken = collectedIn(from).filter((name) => existsSync(join(to, name)));
   for (const name of collectedIn(from))
@@ -51,7 +65,10 @@ function collectedIn(directory: string): readonly string[] {
   return files.map(({ name }) => name).filter((name) => COLLECTED.test(name));
 }
 
-/** A link leads out of the data directory, so its logs are not copied over. */
+/**
+ * A symbolic link is not treated as a directory. It leads out of the data directory, so no rewind or clone
+ * overwrites the logs behind it.
+ */
 function isDirectory(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 }

@@ -1,6 +1,11 @@
 /**
- * Finds where a delayed standby stops for a chosen moment, before its server starts: it cannot go back (`roadmap/0017-upstreams.md`). Nothing is
- * kept on disk. A new supervisor reads again, from where the data is.
+ * Finds the LSN at which a delayed standby must stop for a target time (`roadmap/0017-upstreams.md`).
+ *
+ * `recovery_target_time` holds back only commits. Whatever a transaction that is still open at the target
+ * time has locked or removed would be replayed. So the WAL is scanned before the server starts, because
+ * replay cannot go back, and the server stops before the first such effect.
+ *
+ * Nothing is stored on disk. A new supervisor scans again, from the position that the data has reached.
  */
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -14,51 +19,78 @@ import { readAhead, type WalAhead, type WalSource } from "../../postgres/wal/rea
 import type { Parts } from "../parts.ts";
 import { unavailable } from "../socket/refused.ts";
 
-/** Well within the deadline of a start. A longer reading goes on, and serves the next one. */
+/**
+ * How long a start waits for a new scan of the WAL, which is well within the start's deadline. A longer scan
+ * continues, and serves the next start.
+ */
 const START_WAITS_MS = 5_000;
-/** A member repeats a start soon only if that has failed soon. */
+/**
+ * How long a start waits for a scan that an earlier start began. The wait is short, because a member retries
+ * a start soon only if that start has failed soon.
+ */
 const NEXT_START_WAITS_MS = 500;
-/** While the archive ends before the moment. A long reading is repeated less often. */
+/**
+ * The shortest interval between scans while the archive ends before the target time. A scan that takes long
+ * is repeated less often.
+ */
 const AGAIN_MS = 3_000;
+/** The pause between two scans is at least this multiple of the last scan's duration. */
 const PAUSE_PER_READING = 4;
 
 const WOULD_PROMOTE =
   "a transaction with more than 64 savepoints is open at the target time, so PostgreSQL would refuse all connections and promote itself. Choose a later time with 'guacamole member replay NAME --until TIME'";
 
 interface Found {
-  /** Null: PostgreSQL stops by the time. */
+  /** Where replay must stop. Null if PostgreSQL can stop by `recovery_target_time`. */
   readonly stop: ReplayStop | null;
-  /** The server admits sessions there, if its replay begins at `redoLsn`. */
+  /**
+   * True if the server accepts connections at the point where it stops, provided that its replay starts at
+   * `redoLsn`.
+   */
   readonly admits: boolean;
   readonly redoLsn: Lsn;
 }
 
 interface Reading {
   readonly untilMs: number;
+  /**
+   * The transaction before which an earlier stop was made, and which the operator has chosen to replay past.
+   */
   readonly passesXid: number | undefined;
   readonly ending: AbortController;
   found: Promise<Found>;
-  /** The archive ends before the moment, and is asked again. */
+  /** True while the archive ends before the target time, so that the scan is repeated. */
   isWaiting: boolean;
 }
 
-/** Holds the reading for the moment of the present settings. */
+/** Manages the WAL scan for the target time in the present settings. */
 export class ReplayStops {
   readonly #parts: Parts;
   #reading: Reading | null = null;
-  /** Readings share a directory. */
+  /**
+   * Settles when the previous scan has finished. Scans run one after the other, because they share a
+   * directory.
+   */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** As `awaitsMoment` in `SupervisorReport`. */
+  /**
+   * True while the archive ends before the target time. It is reported as `awaitsMoment` in
+   * `SupervisorReport`.
+   */
   get isWaiting(): boolean {
     return this.#wanted()?.isWaiting === true;
   }
 
-  /** They follow the others on the command line. @throws {RequestRefused} while it reads, or if it cannot. */
+  /**
+   * Returns the arguments that make the server stop at the right LSN. They must follow the other arguments on
+   * the command line.
+   * @throws {RequestRefused} while the WAL is still being scanned, if it cannot be read, or if the server
+   * would promote itself at the target.
+   */
   async startArguments(): Promise<readonly string[]> {
     const { configuration, data } = this.#parts;
     const { untilMs, ahead } = configuration.effective?.late ?? {};
@@ -67,7 +99,7 @@ export class ReplayStops {
     if (untilMs === undefined) return this.#inPlace();
     const reading = known ?? this.#begin(untilMs, ahead.passesXid);
     let found = await this.#awaited(reading, known === null ? START_WAITS_MS : NEXT_START_WAITS_MS);
-    // The server has run since, and has written a restartpoint.
+    // The scan is outdated, because the server has run since, and has written a restartpoint.
     if (found.redoLsn !== (await this.#control()).redoLsn) {
       this.end();
       found = await this.#awaited(this.#begin(untilMs, reading.passesXid), START_WAITS_MS);
@@ -97,13 +129,18 @@ export class ReplayStops {
     this.#reading = null;
   }
 
-  /** The longest delay holds back only commits: the server would replay the DROP before which it has stayed. */
+  /**
+   * Returns the arguments that stop replay at the position that the data already has. The longest
+   * `recovery_min_apply_delay` is not enough, because it holds back only commits. The server would replay the
+   * DROP before which it had stopped.
+   */
   async #inPlace(): Promise<readonly string[]> {
     const control = await this.#control();
     const lsn = control.consistentAt?.lsn;
-    // A new clone must replay to the end of its backup.
+    // A new clone has no consistent position yet, and must replay to the end of its backup.
     if (lsn === undefined) return [];
-    // pg_wal has what the server has replayed, also while the archive is away.
+    // The archive is not needed and may be unavailable, because `pg_wal` has the WAL that the server has
+    // replayed.
     const read = (source: WalSource) => admitsSessions(source, lsn);
     await this.#last;
     if (!(await this.#withWal(control, "false", new AbortController().signal, read)))
@@ -132,7 +169,11 @@ export class ReplayStops {
     return withArchive({ dataDirectory, control, major, restoreCommand, signal }, read);
   }
 
-  /** The moment leaves the settings also for a failover, after which other WAL may lead to it. */
+  /**
+   * Returns the current scan, or cancels it and returns null if its target time is not in the settings. A
+   * failover also removes the target time from the settings, and afterwards different WAL may lead to that
+   * time.
+   */
   #wanted(): Reading | null {
     if (this.#reading?.untilMs !== this.#parts.configuration.effective?.late?.untilMs) this.end();
     return this.#reading;
@@ -177,14 +218,18 @@ export class ReplayStops {
       if (stop !== null && stop.kind !== "waits")
         log.info("supervisor.replay.stops", { before: formatLsn(stop.lsn), xid: stop.xid });
       const endLsn = stop?.lsn ?? ahead.endLsn;
-      // With a moment that it has passed PostgreSQL ends by itself.
+      // If the data is already past the target time, PostgreSQL exits by itself, so no check is needed.
       const admits = endLsn < dataLsn || (await admitsSessions(source, endLsn));
       return { stop: stop === null ? null : { ...stop, untilMs }, admits, redoLsn };
     });
   }
 }
 
-/** Before the first effect that the data does not have yet. Commits are left out only for one that takes something away. */
+/**
+ * Chooses the stop before the first effect of an open transaction that the data does not have yet. A stop
+ * leaves out commits only for an effect that locks or removes something. Returns null if no stop at an LSN is
+ * needed.
+ */
 function chooseStop(
   { effects, isReached, endLsn }: WalAhead,
   dataLsn: Lsn,

@@ -1,3 +1,10 @@
+/**
+ * Rewinds a member's diverged data with `pg_rewind`.
+ *
+ * The diverged WAL is saved first, and the disk space is checked. The data directory is flagged as
+ * inconsistent before `pg_rewind` starts. The flag is cleared only if the rewind succeeds or has provably
+ * changed nothing, so data from an interrupted rewind is never started.
+ */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
@@ -29,7 +36,10 @@ import { settingInFiles, trimForRewind } from "./trim-wal.ts";
 const LISTING_MS_MAX = 10_000;
 const MB = 2 ** 20;
 
-/** The query uses only functions that `pg_rewind` needs too. It lists level by level, so the limit can only leave out files of tables. */
+/**
+ * Selects the sizes and paths of the source's files. The query uses only functions that `pg_rewind` needs
+ * too. It lists the directories level by level, so its `LIMIT` can only leave out files of tables.
+ */
 const SOURCE_FILES = `WITH RECURSIVE files (path, size, isdir) AS (
   VALUES ('.', 0::bigint, true)
   UNION ALL SELECT path || '/' || name, file.size, file.isdir
@@ -37,7 +47,7 @@ const SOURCE_FILES = `WITH RECURSIVE files (path, size, isdir) AS (
     WHERE name !~ '^pgsql_tmp|^pg_(replslot|subtrans|dynshmem|notify|serial|snapshots|stat_tmp)$'
 ) SELECT size, path FROM files WHERE NOT isdir AND size > 0 LIMIT 100000`;
 
-/** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
+/** Turns a diverged data directory into a copy of its source again, and saves the diverged WAL. */
 export class Rewinding {
   readonly #parts: Parts;
   readonly #paths: StatePaths;
@@ -51,7 +61,7 @@ export class Rewinding {
     this.#job = parts.jobs.add("rewind", () => this.#recover());
   }
 
-  /** What a rewind that was cut short left behind. */
+  /** Removes the hard links to common WAL that a finished or interrupted rewind has left behind. */
   #recover(): void {
     for (const directory of this.#keptPlaces()) forgetCommonWal(directory);
   }
@@ -68,7 +78,8 @@ export class Rewinding {
     configuration.apply();
     await task
       .run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job)
-      // The start may need their room.
+      // The spare segments that were set aside are removed, because the server's start may need their disk
+      // space.
       .finally(() => this.#spare.removeAside());
   }
 
@@ -113,11 +124,11 @@ export class Rewinding {
         });
       let rewound = await rewindBy(first);
       if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
-      // The method is chosen again, since the rewind may have brought a tablespace on another disk.
+      // The sync method is chosen again, because the rewind may have added a tablespace on another disk.
       if (rewound.ok && usesSyncfs)
         rewound = await syncData(place, await configuration.chooseSyncMethod(), program);
       data.forgetControl();
-      // Only a program whose output was read to its end shows that it has changed nothing.
+      // The data is known to be unchanged only if the output of `pg_rewind` was read to its end.
       const isUntouched = ({ exitCode, wasCancelled }: ProgramFailure) =>
         !isTouched && (exitCode !== undefined || wasCancelled);
       if (!rewound.ok && !isUntouched(rewound.error)) {
@@ -125,7 +136,8 @@ export class Rewinding {
         requireSuccess(rewound);
       }
       if (rewound.ok) putOwnFilesBack?.();
-      // `pg_rewind` puts the source's control file over the pages that it keeps, and compares no checksums.
+      // `pg_rewind` copies the source's control file, but leaves unchanged pages as they are. It does not
+      // check that both servers use data checksums.
       if (rewound.ok && !control.hasChecksums && (await data.requireControl()).hasChecksums) {
         const why = "the source has data checksums, and the pages that a rewind keeps here have none";
         data.giveUpOn(why, directory);
@@ -144,7 +156,10 @@ export class Rewinding {
     }
   }
 
-  /** A rewind syncs as a start would, so an operator's `recovery_init_sync_method = fsync` holds for both. */
+  /**
+   * Checks whether the rewound data is to be synced with `syncfs`. A rewind syncs as a start would, so an
+   * operator's `recovery_init_sync_method = fsync` applies to both.
+   */
   async #usesSyncfs(): Promise<boolean> {
     const { configuration } = this.#parts;
     if (!(await configuration.chooseSyncMethod())) return false;
@@ -152,7 +167,10 @@ export class Rewinding {
     return (await settingInFiles(this.#parts, "recovery_init_sync_method")) === "syncfs";
   }
 
-  /** Null: it cannot be kept. Whoever lacks it after the rewind is built anew. */
+  /**
+   * Preserves the common WAL as hard links, and returns their directory. Returns null if that fails. A member
+   * that lacks this WAL after the rewind is cloned again.
+   */
   #keepCommon({ forkTimeline, forkLsn }: RewindRequest, segmentBytes: number): string | null {
     const { dataDirectory } = this.#paths;
     const [keptDirectory] = this.#keptPlaces();
@@ -166,7 +184,10 @@ export class Rewinding {
     }
   }
 
-  /** What could not be put back is missed by whoever looks how far the WAL goes: then the member is built anew. */
+  /**
+   * Restores the preserved WAL. A failure is only logged, because the later check of how far the WAL reaches
+   * finds the gap, and the member is then cloned again.
+   */
   #putCommonBack(keptDirectory: string): void {
     const { log } = this.#parts;
     try {
@@ -177,7 +198,10 @@ export class Rewinding {
     }
   }
 
-  /** Where WAL is kept during a rewind: beside the WAL itself. Empty: nowhere on its file system. */
+  /**
+   * Returns the directory for the hard links to common WAL, which is beside the WAL itself. The list is empty
+   * if the separate WAL directory cannot be resolved.
+   */
   #keptPlaces(): readonly string[] {
     const wal = separateWalOf(this.#paths.dataDirectory);
     if (!wal.ok) return [];
@@ -187,11 +211,13 @@ export class Rewinding {
 
 type RewindRequest = SupervisorRequest<"rewind">;
 
-// `pg_rewind` cannot continue after it has run out of space, and leaves data that must be cloned. So the space is checked before it starts.
-
 /**
- * `pg_rewind` removes files last, so each disk needs the space by which the source's files exceed the local files of the same names. If the source
- * cannot be asked, the rewind starts, and reports that problem itself.
+ * Checks the disk space before a rewind. `pg_rewind` cannot continue after it has run out of space, and
+ * leaves data that must be cloned.
+ *
+ * `pg_rewind` removes files last, so each disk needs the space by which the source's files exceed the local
+ * files of the same names. If the source cannot be queried, the check passes, and `pg_rewind` reports that
+ * problem itself.
  *
  * @throws {RequestRefused} if a disk lacks that space.
  */
@@ -216,7 +242,7 @@ async function requireRoomForRewind(
     const more = Number(size) - (own?.size ?? 0);
     if (more > 0) growth.set(top, (growth.get(top) ?? 0) + more);
   }
-  // A tablespace that only the source has is left out, because its disk is not known here.
+  // A tablespace that only the source has is left out, because its disk on this host is not known.
   const needs = [...growth]
     .map(([top, bytes]) => ({ place: join(paths.dataDirectory, top), bytes }))
     .filter(({ place }) => isPresent(place));

@@ -1,4 +1,7 @@
-/** A separate WAL directory (`initdb --waldir`): `pg_wal` is a link to it, usually on another disk. `swap-data.ts` keeps it there. */
+/**
+ * Handles a separate WAL directory (`initdb --waldir`). `pg_wal` is then a symbolic link to that directory,
+ * which is usually on another disk. `swap-data.ts` keeps the WAL on that disk when the data is replaced.
+ */
 import { accessSync, constants, existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -9,12 +12,13 @@ import { isMountPoint } from "../../disk/mount-point.ts";
 import { ASIDE } from "../../postgres/wal/spare-segments.ts";
 import { PROBE_FILE } from "../status/disk-probe.ts";
 
-/** The WAL directory of replaced data. */
+/** Matches the name of a WAL directory that belongs to replaced data. */
 const REPLACED = /\.(?:aside|before-restore)$/;
 
 /**
- * The WAL directory for a clone, if the present one is outside the data directory. Null: it is inside. The clone's replaces the present
- * one if that can be renamed. If it is a mount point, or its parent is not writable, the clone's is a directory inside it.
+ * Returns the WAL directory for a clone, or null if the present WAL is inside the data directory. The clone's
+ * WAL directory replaces the present one if that can be renamed. If the present one is a mount point, or its
+ * parent is not writable, the clone uses a subdirectory of it.
  */
 export function separateWalOf(dataDirectory: string): Result<string | null, string> {
   const link = join(dataDirectory, "pg_wal");
@@ -28,7 +32,10 @@ export function separateWalOf(dataDirectory: string): Result<string | null, stri
   }
 }
 
-/** As `separateWalOf`. Null also if that disk is not there: then the new data has its WAL inside. */
+/**
+ * Returns the same as `separateWalOf`, but logs a failure and returns null, as when the WAL disk is missing.
+ * The new data then has its WAL inside the data directory.
+ */
 export function keptWalOf(dataDirectory: string, log: Log): string | null {
   const wal = separateWalOf(dataDirectory);
   if (wal.ok) return wal.value;
@@ -36,27 +43,30 @@ export function keptWalOf(dataDirectory: string, log: Log): string | null {
   return null;
 }
 
-/** Whether entries can be made and renamed in it. */
+/** Checks whether entries can be created and renamed in a directory. */
 export function isWritable(directory: string): boolean {
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);
     return true;
   } catch {
-    // Nothing can be renamed there, whatever the reason.
+    // Whatever the reason for the error, nothing can be renamed in the directory.
     return false;
   }
 }
 
-/** The WAL directory of an incomplete clone. */
+/** Returns the WAL directory of an incomplete clone. */
 export function walWorkDirectory(walDirectory: string): string {
   return `${walDirectory}.clone-tmp`;
 }
 
-/** PostgreSQL's files in a WAL directory, which may have others. */
+/** Matches PostgreSQL's files in a WAL directory. The directory may contain other files too. */
 const WAL_FILE =
   /^([0-9A-F]{24}(\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+)$/;
 
-/** Removes the WAL of a data directory if it is outside, unless the data directory `other` has its WAL there. */
+/**
+ * Removes the separate WAL of a data directory, unless the data directory `other` has its WAL in the same
+ * directory.
+ */
 export async function removeSeparateWal(dataDirectory: string, other: string): Promise<void> {
   const link = join(dataDirectory, "pg_wal");
   if (!hasWalLink(dataDirectory) || !existsSync(link)) return;
@@ -69,7 +79,7 @@ export async function removeSeparateWal(dataDirectory: string, other: string): P
   if (REPLACED.test(directory)) await rm(directory, { recursive: true, force: true });
 }
 
-/** Also if the link leads nowhere. */
+/** Checks whether `pg_wal` is a symbolic link, even a dangling one. */
 export function hasWalLink(dataDirectory: string): boolean {
   return lstatSync(join(dataDirectory, "pg_wal"), { throwIfNoEntry: false })?.isSymbolicLink() === true;
 }

@@ -1,4 +1,7 @@
-/** How far a running standby is, by its WAL files and its processes. It takes no session, so nothing that a standby replays can block it. */
+/**
+ * Finds how far a running standby has received and replayed WAL, and why its replay is stuck, from its WAL
+ * files and its processes. This needs no SQL session, so nothing that the standby replays can block it.
+ */
 import { statSync } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -30,14 +33,20 @@ import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
 import type { Look } from "./wal-reach.ts";
 
-/** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
+/**
+ * How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. A
+ * longer scan continues, and the next scan starts where it has ended.
+ */
 const READ_MS_MAX = 1_000;
 
-/** What PostgreSQL says of a standby, and when its server was started, by the host's wall clock. */
+/**
+ * A standby whose replay makes no progress: the positions that PostgreSQL reports, and the server's start
+ * time by the host's wall clock.
+ */
 interface StandingStandby {
   readonly dataDirectory: string;
   readonly startedAtMs: number;
-  /** The newest timeline of which it has a segment. */
+  /** The newest timeline of which the standby has a segment. */
   readonly timeline: TimelineId;
   readonly replayedLsn: Lsn;
   readonly receivedLsn: Lsn;
@@ -45,6 +54,7 @@ interface StandingStandby {
 
 export class StandbyFiles {
   readonly #parts: Parts;
+  /** The end of WAL that the last scan found, and the postmaster that was running then. */
   #read: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
   #isReading = false;
 
@@ -52,20 +62,25 @@ export class StandbyFiles {
     this.#parts = parts;
   }
 
-  /** What a look tells of a running standby. */
+  /**
+   * Returns the part of the supervisor's report that is about a running standby. Depending on the request,
+   * that is the state of its replay, the end of its WAL, or the obstacle to its replay.
+   */
   async look(asked: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
     const { isStarting, endFrom, standsAt } = asked;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
     const isAsked = isStarting === true || endFrom !== undefined || standsAt !== undefined;
     if (server === null || !isAsked || data.needsClone !== null) return {};
-    // PostgreSQL removes the label once the control file has its content.
+    // While `backup_label` exists, the control file is not up to date. PostgreSQL removes the label once the
+    // control file has the label's content.
     if (await exists(join(paths.dataDirectory, "backup_label"))) return {};
     const control = await data.readControl();
     if (control === null) return {};
     if (standsAt !== undefined) {
       const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
-      // If the standby has changed its timeline since it was asked, its positions are of other files.
+      // If the standby has changed its timeline since the member queried it, the positions in the request
+      // refer to other files.
       const obstacle = await this.#withPages(control, async (pages, timeline) =>
         timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
       );
@@ -82,10 +97,12 @@ export class StandbyFiles {
   }
 
   /**
-   * Call it before the standby starts, or follows a new primary (`postgres/wal/torn-record.ts`). It never rejects: most standbys get on
-   * without it, and one that does not is restarted.
+   * Makes the standby give up a WAL record whose rest will never arrive (`postgres/wal/torn-record.ts`). Call
+   * it before the standby starts, or follows a new primary. It never rejects, because most standbys continue
+   * without this repair, and one that does not is restarted.
    *
-   * @param fork absent: those of the newest history here that replay has not passed.
+   * @param fork the position at which the new timeline branches off. If absent, the function handles each
+   * timeline switch in the newest local history that replay has not passed.
    */
   async endTornRecord(fork?: Position): Promise<void> {
     const { data, postmaster, paths, log } = this.#parts;
@@ -107,22 +124,27 @@ export class StandbyFiles {
     }
   }
 
-  /** Null: the server has ended meanwhile. */
+  /** The settings of the running server. Null if the server has exited meanwhile. */
   get #settings(): ManagedSettings | null {
     return this.#parts.postmaster.running === null ? null : this.#parts.configuration.effective;
   }
 
-  /** Null: no process replays, as at the very start or end of a server. */
+  /**
+   * Reads the state of replay from the startup process. Returns null if there is no such process, as at the
+   * very start or end of a server's run.
+   */
   async #replay(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
     const { postmaster } = this.#parts;
     const startup = postmaster
       .processes()
       .find(({ pid }) => WORKER_TITLES.recovery.test(processTitle(pid) ?? ""));
     if (startup === undefined) return null;
-    // A recovery target holds until the next start, whatever the files say by now.
+    // The postmaster's command line is checked too, because a recovery target applies until the next start,
+    // whatever the configuration files say by then.
     const isLate =
       this.#settings?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
-    // Replay reads ahead, and may have closed its segment before it comes to wait for a query. Its title still names that segment.
+    // Replay reads ahead, so the startup process may have closed its segment before it starts to wait for a
+    // query. Its process title still names that segment.
     const [, heldAt = ""] = / recovering (\w{24}) waiting\s*$/.exec(processTitle(startup.pid) ?? "") ?? [];
     const segmentLsn =
       (await openSegment(startup.pid, control.walSegmentBytes)) ??
@@ -140,9 +162,11 @@ export class StandbyFiles {
   }
 
   /**
-   * Only a reading that began after the request answers it: the standby may have received more since an earlier one.
+   * Finds the end of the standby's WAL. Returns null if that is not known in time. Only a scan that started
+   * after the request can answer it, because the standby may have received more WAL since an earlier scan.
    *
-   * @param mustSync PostgreSQL has not told how far its WAL is on disk.
+   * @param mustSync true if PostgreSQL has not reported how far its WAL is flushed, so that the files must be
+   * synced first.
    */
   async #end(
     server: RunningPostmaster,
@@ -174,7 +198,11 @@ export class StandbyFiles {
     }
   }
 
-  /** Along the newest timeline that has a file. Null: PostgreSQL would not find that one, since it counts up through the history files. */
+  /**
+   * Calls `read` with the WAL pages along the newest timeline that has a segment. Returns null if a history
+   * file on the way is missing. PostgreSQL would then not find that timeline, because it probes the history
+   * files in ascending order.
+   */
   async #withPages<T>(
     control: ControlData,
     read: (pages: RecoveryPages, timeline: TimelineId) => Promise<T>,
@@ -193,24 +221,31 @@ export class StandbyFiles {
   }
 }
 
-/** Where the newest history leaves `first` and each later timeline. */
+/**
+ * Returns the positions at which the newest timeline history leaves the timeline `first` and each later
+ * timeline.
+ */
 function forksFrom(dataDirectory: string, first: TimelineId): readonly Position[] {
   return readAncestors(dataDirectory, newestHistory(dataDirectory) ?? first)
     .filter(({ timeline }) => timeline >= first)
     .map(({ timeline, endLsn }) => ({ timeline, lsn: endLsn }));
 }
 
-/** Where the WAL segment begins that a process has open. Null: it has none. */
+/**
+ * Returns the start LSN of the WAL segment that a process has open. Null if the process has no segment open.
+ */
 async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | null> {
-  // The process may end, or close a file, at any moment.
+  // Errors are ignored, because the process may exit, or close a file, at any moment.
   const descriptors = await readdir(`/proc/${pid}/fd`).catch(() => []);
   const paths = await Promise.all(descriptors.map((fd) => readlink(`/proc/${pid}/fd/${fd}`).catch(() => "")));
   return paths.flatMap((path) => parseWalSegment(basename(path), segmentBytes)?.startLsn ?? [])[0] ?? null;
 }
 
-// Reads from a running standby's WAL files why its replay stands still. It only reads.
-
-/** Null: the files show no obstacle. @throws errors of the file system, since a file that cannot be read is no evidence. */
+/**
+ * Reads from a running standby's WAL files why its replay makes no progress, and changes nothing. Returns
+ * null if the files show no obstacle.
+ * @throws errors of the file system, because a file that cannot be read is no evidence of damage.
+ */
 async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Promise<ReplayObstacle | null> {
   const { dataDirectory, timeline, replayedLsn, receivedLsn } = standby;
   const newest = newestHistory(dataDirectory) ?? timeline;
@@ -218,9 +253,10 @@ async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Pro
   if (aimsAtLostTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
   if (receivedLsn <= replayedLsn) return null;
   const damage = { kind: "damaged-wal", atLsn: replayedLsn } as const;
-  // PostgreSQL tests the first page of a segment whenever it opens the file, also to read a later page.
+  // PostgreSQL validates the first page of a segment whenever it opens the file, even to read a later page.
   if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null) return damage;
-  // A record of which the rest has not arrived may have a gigabyte, so its checksum is not computed in vain.
+  // The pages are checked before the checksum is computed, because a record whose rest has not arrived may be
+  // a gigabyte long.
   const missingLsn = await missingPageOf(pages, replayedLsn);
   if (missingLsn === null || missingLsn < receivedLsn)
     return (await readChain(pages, replayedLsn, () => false)) === null ? damage : null;
@@ -229,8 +265,10 @@ async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Pro
 }
 
 /**
- * The standby has the history of a later timeline that the newest one does not descend from, so it has aimed at that one. A server that was
- * started after the newest history arrived aims at the newest.
+ * Checks whether the standby's recovery targets a timeline that was abandoned. That is so if the standby has
+ * the history file of a later timeline from which the newest timeline does not descend. It is not so if the
+ * server was started after the newest history file arrived, because PostgreSQL then targets the newest
+ * timeline.
  */
 function aimsAtLostTimeline(
   { dataDirectory, startedAtMs, timeline }: StandingStandby,

@@ -1,4 +1,7 @@
-/** Gives back the room of WAL that was kept for other members. It only removes files, so it works on a full disk, and with or without a server. */
+/**
+ * Frees disk space by removing old WAL that was retained for other members. Freeing the space takes only the
+ * removal of files, so it works on a full disk, and whether or not the server runs.
+ */
 import { existsSync, statSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -20,11 +23,14 @@ const MB = 2 ** 20;
 interface Removal {
   readonly beforeLsn: number;
   readonly mostBytes: number;
-  /** It is asked before each file. */
+  /** Checks that the data directory has not been replaced. It is called before each file is removed. */
   readonly isSameData: () => boolean;
 }
 
-/** @throws {RequestRefused} if the data is not the member's own, or is damaged. */
+/**
+ * Removes up to `mostBytes` of old WAL segments.
+ * @throws {RequestRefused} if the data does not belong to this member, or is damaged.
+ */
 export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal">): Promise<void> {
   const { paths, data, task } = parts;
   data.requireOurs("remove WAL from");
@@ -37,15 +43,16 @@ export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal
   await removeOldWal(parts, control, {
     beforeLsn: request.beforeLsn ?? (await keptFrom(parts, control)),
     mostBytes: request.mostBytes,
-    // A rewind, a clone or a restore may begin meanwhile, and its files can have the same names.
+    // A rewind, a clone or a restore may start during the removal, and its files can have the same names.
     isSameData: () => !task.isReplacingData && inodeOf() === inode,
   });
 }
 
 /**
- * `pg_rewind` copies its source's whole `pg_wal` before it removes any file here, and that may take half of the disk. So a server whose own WAL takes
- * more than a third removes the old part first. The rewind needs all WAL since the last checkpoint before the fork, so nothing is removed if the control
- * file names a later one.
+ * Removes old WAL before a rewind. `pg_rewind` copies all of its source's `pg_wal` before it removes any
+ * local file, and that copy may take half of the disk. So old WAL is removed first if the local WAL takes
+ * more than a third of the space that is available to it. The rewind needs all WAL since the last checkpoint
+ * before the point of divergence, so nothing is removed if the control file names a later checkpoint.
  */
 export async function trimForRewind(parts: Parts, control: ControlData, fork: Position): Promise<void> {
   if (control.checkpointTimeline > fork.timeline || control.checkpointLsn >= fork.lsn) return;
@@ -54,7 +61,7 @@ export async function trimForRewind(parts: Parts, control: ControlData, fork: Po
     if (walBytes <= freeBytes / 2) return;
     await removeOldWal(parts, control, { beforeLsn: fork.lsn, mostBytes: walBytes, isSameData: () => true });
   } catch (error) {
-    // The rewind may fit all the same.
+    // The failure is only logged, because the rewind may fit on the disk anyway.
     parts.log.warn("supervisor.wal.not-trimmed", { why: messageOf(error) });
   }
 }
@@ -73,9 +80,12 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
   const isUnmarked = (name: string) =>
     !existsSync(markOf(name, "ready")) && !existsSync(markOf(name, "done"));
   const isArchiver = mode === "always" || (mode === "on" && !isStandby(dataDirectory));
-  // A standby does not archive, so its marks never change. What a former primary still owes the archive is linked (`backup/unarchived-wal.ts`).
+  // A server that archives must have archived a segment before it is removed. A standby that does not archive
+  // never changes its archive status files, so they are ignored. WAL that a former primary has yet to archive
+  // is preserved by hard links (`backup/unarchived-wal.ts`).
   const mayGo = (name: string) => !isArchiver || existsSync(markOf(name, "done"));
-  // After a power cut, recovery must not start from an earlier checkpoint than the one that was read.
+  // The control file is synced first. After a power cut, recovery must not start from an earlier checkpoint
+  // than the one that was read.
   await syncPath(join(dataDirectory, "global", "pg_control"));
   let segments = 0;
   for (const { name } of wanted) {
@@ -84,20 +94,24 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
       await rm(file, { force: true });
     segments += 1;
   }
-  // PostgreSQL has a segment without a mark archived only when a checkpoint would remove it, which a raised `wal_keep_size` prevents.
+  // A segment without an archive status file gets a `.ready` file. PostgreSQL would create that file only
+  // when a checkpoint is about to remove the segment, which a raised `wal_keep_size` prevents.
   for (const { name } of isArchiver ? wanted.slice(segments) : [])
     if (removal.isSameData() && isUnmarked(name)) writeFileSync(markOf(name, "ready"), "", { mode: 0o600 });
   if (segments > 0) parts.log.info("supervisor.wal.trimmed", { segments, first: wanted[0]?.name });
 }
 
-/** The position from which the `wal_keep_size` in the files keeps WAL. */
+/** Returns the LSN from which the `wal_keep_size` in the configuration files retains WAL. */
 async function keptFrom(parts: Parts, control: ControlData): Promise<number> {
   const walDirectory = join(parts.paths.dataDirectory, "pg_wal");
   const endLsn = endOfWalPages(walDirectory, formOf(control), control.checkpointLsn) ?? 0;
   return endLsn - Number(await settingInFiles(parts, "wal_keep_size")) * MB;
 }
 
-/** @throws {RequestRefused} if PostgreSQL cannot read its files. */
+/**
+ * Returns the value that a setting has in the configuration files, with `postgres -C`.
+ * @throws {RequestRefused} if PostgreSQL cannot read its configuration files.
+ */
 export async function settingInFiles({ installation, configuration }: Parts, name: string): Promise<string> {
   const program = join(installation.binDirectory, "postgres");
   const asked = await askProgram([program, ...configuration.commandLine(), "-C", name]);

@@ -19,12 +19,19 @@ export interface WalReachOptions {
   readonly nowMs: () => number;
 }
 
+/** The options with which the member requests the supervisor's report. */
 export type Look = Omit<SupervisorRequest<"look">, "kind">;
 
-/** A directory of many segments is not listed at every look. */
+/**
+ * How long the LSN of the oldest WAL is cached, so that a directory of many segments is not listed for every
+ * report.
+ */
 const LIST_EVERY_MS = 1_000;
 
-/** From where to where the data directory has WAL: whether a standby can still be served, and what it needs. */
+/**
+ * Finds the range of WAL in the data directory. The range shows whether this server can still serve a
+ * standby, and which WAL this server needs as a standby.
+ */
 export class WalReach {
   readonly #options: WalReachOptions;
   #from: { readonly atMs: number; readonly lsn: Lsn | null } | null = null;
@@ -33,7 +40,7 @@ export class WalReach {
     this.#options = options;
   }
 
-  /** What a look tells of the WAL. */
+  /** Returns the part of the supervisor's report that is about the range of the WAL. */
   async look(
     { wantsWal, wantsReach, wholeUpTo }: Look,
     isRunning: boolean,
@@ -51,7 +58,10 @@ export class WalReach {
     };
   }
 
-  /** As `reach` in `MemberStatus`. Null: the data is damaged, or has no WAL at all. */
+  /**
+   * Returns the end of the WAL according to its files, for `reach` in `MemberStatus`. Null if the data is
+   * damaged, or has no WAL at all.
+   */
   async #end(): Promise<Reach | null> {
     const { data, dataDirectory } = this.#options;
     const control = data.needsClone === null ? await data.readControl() : null;
@@ -71,7 +81,10 @@ export class WalReach {
     return { timeline, lsn, ...(wholeLsn === null ? {} : { wholeLsn }), ...reset };
   }
 
-  /** A primary that has ended cleanly ends exactly there: a standby with more shows that this data is a snapshot. */
+  /**
+   * Returns the end of the shutdown checkpoint record. The WAL of a primary that has shut down cleanly ends
+   * exactly there. So a standby with more WAL proves that this data is an older snapshot.
+   */
   async #afterCheckpoint(control: ControlData): Promise<Lsn | null> {
     const directory = join(this.#options.dataDirectory, "pg_wal");
     const { timeline, checkpointLsn } = control;
@@ -80,13 +93,20 @@ export class WalReach {
     return await readChain(pages, checkpointLsn, () => false);
   }
 
+  /**
+   * Returns the end of the last complete WAL record up to `upTo`, which is the end of a page. Null if the
+   * files do not show it.
+   */
   async #whole(upTo: Position): Promise<Lsn | null> {
     const { data, dataDirectory } = this.#options;
     const control = await data.readControl();
     return control === null ? null : endOfWholeRecords(join(dataDirectory, "pg_wal"), upTo, formOf(control));
   }
 
-  /** Where the oldest WAL begins, as of a moment ago; null: there is none, or that is not known. */
+  /**
+   * Returns the LSN at which the oldest WAL segment starts. The value may be up to `LIST_EVERY_MS` old. Null
+   * if there is no WAL, or the LSN is not known.
+   */
   async #oldest(): Promise<Lsn | null> {
     const { data, dataDirectory, nowMs } = this.#options;
     if (this.#from !== null && nowMs() - this.#from.atMs < LIST_EVERY_MS) return this.#from.lsn;
@@ -96,7 +116,10 @@ export class WalReach {
     return lsn;
   }
 
-  /** Whether the disk with the WAL has no room for another segment. There may still be old ones to use again. */
+  /**
+   * Checks whether the disk with the WAL has too little free space for another segment. PostgreSQL may still
+   * have old segments to recycle.
+   */
   async lacksRoom(disks: readonly DiskStatus[]): Promise<boolean> {
     const disk = disks.find(({ place }) => place === "wal") ?? disks.find(({ place }) => place === "data");
     const control = await this.#options.data.readControl();
@@ -104,8 +127,9 @@ export class WalReach {
   }
 
   /**
-   * Where the first segment begins that recovery cannot have from here. Null: not known, as where a restartpoint came between
-   * two looks and removed what lay before it.
+   * Returns the start of the first segment that recovery cannot read from the local `pg_wal`. Null if that is
+   * not known, for example because a restartpoint came between the two readings of the control file, and
+   * removed older segments.
    */
   async #until(): Promise<Lsn | null> {
     const { data, dataDirectory } = this.#options;

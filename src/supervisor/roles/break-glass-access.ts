@@ -17,55 +17,68 @@ import {
 } from "./break-glass-grants.ts";
 
 export interface BreakGlassAccessOptions {
+  /** The file in which the grants are stored for the next supervisor. */
   readonly file: string;
   readonly binDirectory: () => string;
   readonly hostTime: HostTime;
   readonly wallMs: () => number;
   readonly log: Log;
-  /** Whether a postmaster runs. */
+  /** Returns whether a postmaster is running. */
   readonly isRunning: () => boolean;
-  /** All its processes. */
+  /** Returns all processes of the running PostgreSQL. */
   readonly processes: () => readonly OwnProcess[];
-  /** The directory of the Unix socket for the superuser while PostgreSQL runs as primary. Null: it does not. */
+  /**
+   * Returns the directory and port of the superuser's Unix socket, or null if PostgreSQL is not running as
+   * primary.
+   */
   readonly primarySocket: () => { readonly directory: string; readonly port: number } | null;
-  /** Writes pg_hba.conf again and reloads. */
+  /** Writes `pg_hba.conf` again, and reloads PostgreSQL. */
   readonly applyRules: () => Promise<void>;
 }
 
 const TICK_MS = 50;
-/** A client that was let in at the last moment appears in the process table a little later. */
+/**
+ * For this time after a grant's end, sessions are searched at every tick, because a client that was admitted
+ * at the last moment appears in the process table a little later.
+ */
 const EAGER_MS = 5_000;
 const SWEEP_MS = 1_000;
-/** No login takes longer than PostgreSQL's longest `authentication_timeout`, ten minutes. */
+/**
+ * How long after a grant's end its sessions are still searched. No login takes longer than PostgreSQL's
+ * maximum `authentication_timeout`, which is ten minutes.
+ */
 const SWEEPS_MS_MAX = 11 * 60_000;
-/** When the role is locked by SQL after its end, if that is possible here. */
+/** The times after a grant's end at which its role is locked by SQL, if this host is the primary. */
 const CLOSE_AFTER_MS: readonly number[] = [0, 5_000, 30_000];
 const CLOSE_MS_MAX = 15_000;
 
 /**
- * Ends break-glass grants in time, even if the member is frozen or gone. The member has told it everything beforehand: the end, the
- * role, and the rules that remain.
+ * Ends break-glass grants on time, even if the member is frozen or has exited. For this, the member sends
+ * each grant's role, address and expiry beforehand. At the end of a grant the supervisor terminates the
+ * role's sessions, removes the `pg_hba.conf` rule that admits the role, and on a primary locks the role
+ * (`roadmap/0008-break-glass.md`).
  */
 export class BreakGlassAccess {
   readonly #options: BreakGlassAccessOptions;
   #kept: readonly KeptGrant[];
-  /** PostgreSQL has not received the latest rules yet. */
+  /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
   #isRuleOwed = true;
   #applying: Promise<void> | null = null;
   #saving: Promise<void> = Promise.resolve();
   #sweptAtMs = Number.NEGATIVE_INFINITY;
+  /** For the role of each ended grant, how many attempts to lock it have been made. */
   readonly #closings = new Map<string, number>();
   #timer: Timer | null = null;
 
-  /** Reads the grants of an earlier supervisor. */
+  /** Reads the grants that an earlier supervisor has stored. */
   constructor(options: BreakGlassAccessOptions) {
     this.#options = options;
     const taken = "break-glass logins are refused until the member sends the list of access again";
-    // Written atomically by guacamole.
+    // guacamole writes this file atomically, so its contents need no validation.
     this.#kept = readJsonOrWarn<readonly KeptGrant[]>(options.file, options.log, taken) ?? [];
   }
 
-  /** Starts to watch the grants. Those that ended meanwhile end now. */
+  /** Starts to watch the grants. A grant that expired while no supervisor ran ends now. */
   start(): void {
     if (this.#kept.length === 0 || this.#timer !== null) return;
     this.#timer = setInterval(() => this.tick(), TICK_MS);
@@ -77,12 +90,12 @@ export class BreakGlassAccess {
     this.#timer = null;
   }
 
-  /** Whether there is an open grant and a PostgreSQL that accepts it. */
+  /** Whether PostgreSQL is running while a grant is open, so that a supervisor must stay to end the grant. */
   get isHolding(): boolean {
     return this.#options.isRunning() && this.#kept.some(({ over }) => over === null);
   }
 
-  /** For pg_hba.conf, before the rules for applications. */
+  /** The `pg_hba.conf` lines for the grants. They go before the rules for applications. */
   get rules(): readonly string[] {
     return breakGlassRules(this.#kept);
   }
@@ -93,9 +106,11 @@ export class BreakGlassAccess {
   }
 
   /**
-   * When this resolves, the next supervisor would know the grants too, and PostgreSQL has the rules.
+   * Takes over the member's list of grants. A new grant opens only after it is on disk, where the next
+   * supervisor finds it. Then the rules are applied to PostgreSQL.
    *
-   * @throws {Error} if they cannot be written. Then no grant opens, but ended ones end nevertheless.
+   * @throws {Error} if the grants cannot be written. Then no grant opens, but the ended grants end
+   * nevertheless.
    */
   async tell(wanted: readonly GuardedGrant[]): Promise<void> {
     const next = keptAfter(this.#kept, wanted, this.#clocks());
@@ -103,7 +118,7 @@ export class BreakGlassAccess {
     const known = new Set(this.#kept.map(({ id }) => id));
     this.#take(next.filter(({ id, over }) => over !== null || known.has(id)));
     await this.#save(next);
-    // A grant may have ended meanwhile.
+    // A grant may have expired during the write.
     this.#take(keptAfter(this.#kept, wanted, this.#clocks()));
     await this.#applyRules();
   }
@@ -120,7 +135,10 @@ export class BreakGlassAccess {
     this.tick();
   }
 
-  /** Acts before it writes or logs anything, and never writes synchronously, because the disk may hang. */
+  /**
+   * Ends the expired grants. It must not wait for the disk, which may hang, so it writes nothing
+   * synchronously, and saves the grants only after it has signalled the sessions.
+   */
   tick(): void {
     const clocks = this.#clocks();
     const next = this.#kept.map((grant) => judged(grant, clocks));
@@ -143,7 +161,10 @@ export class BreakGlassAccess {
     }
   }
 
-  /** Ends sessions and logins. The process title has the role's name from the first moment on. */
+  /**
+   * Terminates the sessions and unfinished logins of the recently ended grants. A backend's process title
+   * contains the role's name from the first moment.
+   */
   #sweep({ hostMs }: Clocks): void {
     const recent = this.#kept.filter(({ over }) => over !== null && hostMs - over.atMs < SWEEPS_MS_MAX);
     const isEager = recent.some(({ over }) => over !== null && hostMs - over.atMs < EAGER_MS);
@@ -152,14 +173,15 @@ export class BreakGlassAccess {
     const roles = new Set(recent.map(({ role }) => role));
     for (const own of this.#options.processes()) {
       const words = processTitle(own.pid)?.split(/\s+/) ?? [];
-      // Only SIGTERM: a killed backend restarts PostgreSQL. A stopped one reacts only after SIGCONT.
+      // SIGKILL is never sent, because a killed backend restarts PostgreSQL. A stopped backend handles
+      // SIGTERM only after SIGCONT.
       if (!words.some((word) => roles.has(word))) continue;
       signalOwn(own, "SIGTERM");
       signalOwn(own, "SIGCONT");
     }
   }
 
-  /** One at a time. Later changes are included in the next run. */
+  /** Applies the rules, one run at a time. A change that arrives during a run is included in the next run. */
   #applyRules(): Promise<void> {
     this.#applying ??= this.#applyOwed().finally(() => {
       this.#applying = null;
@@ -173,7 +195,7 @@ export class BreakGlassAccess {
       try {
         await this.#options.applyRules();
       } catch (error) {
-        // Repeated at the next tick. Sessions that are let in meanwhile are ended.
+        // The next tick tries again. Sessions that are admitted meanwhile are terminated by `#sweep`.
         this.#isRuleOwed = true;
         this.#options.log.error("supervisor.break-glass.rules-not-written", { error: String(error) });
         return;
@@ -181,7 +203,10 @@ export class BreakGlassAccess {
     }
   }
 
-  /** Also by SQL, so that the locked role is replicated. The member does this better if it can. */
+  /**
+   * Locks the roles of ended grants by SQL, so that the lock is replicated to the standbys. The member
+   * removes such a role completely, if it is able to.
+   */
   #closeRoles({ hostMs }: Clocks): void {
     for (const [role, count] of this.#closings) {
       const over = this.#kept.find((grant) => grant.role === role)?.over;
@@ -205,16 +230,23 @@ export class BreakGlassAccess {
       deadlineMs: CLOSE_MS_MAX,
     });
     if (closed.ok) log.info("supervisor.break-glass.role-closed", { role, isDone: true });
-    // Not every installation has psql, and no rule lets the role in any more.
+    // This failure is tolerated: not every installation has `psql`, and no `pg_hba.conf` rule admits the role
+    // any more.
     else log.info("supervisor.break-glass.role-not-closed", { role, error: closed.error.why });
   }
 
-  /** The next supervisor sees by the same clock that the time is over. */
+  /**
+   * Logs that the end of a grant could not be saved. That is enough, because the next supervisor sees by the
+   * same clock that the grant has expired.
+   */
   #notKept(error: unknown): void {
     this.#options.log.error("supervisor.break-glass.not-kept", { error: String(error) });
   }
 
-  /** One write after the other, synced: after a reboot the host must find the grants. */
+  /**
+   * Writes the grants, one write after the other. Each write is synced, because the host must find the grants
+   * after a reboot.
+   */
   #save(kept: readonly KeptGrant[]): Promise<void> {
     const saved = this.#saving.then(() => writeSynced(this.#options.file, `${JSON.stringify(kept)}\n`));
     this.#saving = saved.catch(() => undefined);
@@ -227,7 +259,10 @@ export class BreakGlassAccess {
   }
 }
 
-/** It waits for no standby, so it does not hang if too few are left. */
+/**
+ * Returns the statements that lock a role. They wait for no standby, so they do not hang if too few
+ * synchronous standbys remain.
+ */
 function closingStatements(role: string): readonly string[] {
   return [
     "SET synchronous_commit = local",

@@ -1,37 +1,39 @@
 /**
- * The times of break-glass grants on one host: pure functions of the host's own time and, only to end a grant earlier, of the wall
- * clock.
+ * Computes when break-glass grants expire on one host. The functions are pure. They use the host's boot
+ * clock, and the wall clock only to end a grant earlier.
  *
- * A grant counts from when this host first learnt of it, and never again: it is stored on disk, and an ended grant stays ended,
- * whatever a clock says later.
+ * A grant's duration runs from when this host first learnt of it, and never starts again. The expiry is
+ * stored on disk, and an ended grant stays ended, whatever a clock shows later.
  */
 import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
 
+/** A grant as the supervisor stores it on disk. */
 export interface KeptGrant {
   readonly id: string;
   readonly role: string;
   readonly address: string;
   readonly durationMs: number;
-  /** The latest end by the wall clock. */
+  /** The time by the wall clock at which the grant ends at the latest. */
   readonly expiresAtMs: number;
-  /** The boot that `untilMs` belongs to. */
+  /** The id of the boot whose clock `untilMs` refers to. */
   readonly bootId: string;
+  /** The time by the host's boot clock at which the grant expires. */
   readonly untilMs: number;
-  /** Why it is over, and since when by the host's time. Null: it is not. */
+  /** Why the grant has ended, and when by the host's boot clock. Null while the grant is open. */
   readonly over: { readonly why: string; readonly atMs: number } | null;
 }
 
-/** A host's clocks at one moment. */
+/** The readings of a host's clocks at one moment. */
 export interface Clocks {
   readonly bootId: string;
-  /** The host's own time, which nobody can set. */
+  /** The host's boot clock, which nobody can set. */
   readonly hostMs: number;
   readonly wallMs: number;
 }
 
 /**
- * The stored grants after the member has sent its list. An extension adds to the remaining time, and restores no ended grant. A grant
- * that is missing in the list ends, and is forgotten with the next list.
+ * Merges the member's list into the stored grants. An extension adds to the remaining time, but does not
+ * reopen an ended grant. An open grant that is missing from the list ends, and the next merge forgets it.
  */
 export function keptAfter(
   kept: readonly KeptGrant[],
@@ -59,9 +61,10 @@ export function keptAfter(
   );
 }
 
-/** The same grant, marked as over if any of the clocks says so. */
+/** Returns the grant as ended if any clock shows that it has expired. Otherwise returns the same object. */
 export function judged(grant: KeptGrant, clocks: Clocks): KeptGrant {
-  // Nobody knows how long the host was down. All sessions ended with PostgreSQL.
+  // After a reboot nobody knows how long the host was down, and all sessions have ended with PostgreSQL
+  // anyway.
   if (grant.bootId !== clocks.bootId) return ended(grant, "the host was rebooted", clocks);
   if (clocks.hostMs >= grant.untilMs) return ended(grant, "its time has expired", clocks);
   if (clocks.wallMs >= grant.expiresAtMs)
@@ -69,7 +72,7 @@ export function judged(grant: KeptGrant, clocks: Clocks): KeptGrant {
   return grant;
 }
 
-/** The report to the member. */
+/** Returns the status of a grant, which the supervisor reports to the member. */
 export function statusOf(
   { id, role, durationMs, expiresAtMs, untilMs, over }: KeptGrant,
   clocks: Clocks,
@@ -90,8 +93,8 @@ function ended(grant: KeptGrant, why: string, { hostMs }: Clocks): KeptGrant {
 }
 
 /**
- * Lines of pg_hba.conf: while the grant is open, the role may connect from its address over TLS. All other connections are rejected,
- * whatever rules follow.
+ * Returns the `pg_hba.conf` lines for the grants. While a grant is open, its role may connect from its
+ * address over TLS. All other connections of the role are rejected, whatever rules follow.
  */
 export function breakGlassRules(grants: readonly KeptGrant[]): readonly string[] {
   return grants.flatMap(({ role, address, over }) => [

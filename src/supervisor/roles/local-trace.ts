@@ -1,17 +1,21 @@
+/**
+ * Stores the records of local break-glass access (`guacamole break-glass local`), which works while no member
+ * answers. Each record is one file, in a directory that the member reads when it is back. Records that have
+ * reached the cluster state move to the subdirectory `told`.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type LocalAccess, parseLocalAccess } from "../../cluster/roles/local-access.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { makeOwned, ownerOf } from "../../disk/owned-file.ts";
 
-/**
- * Records of local access on this host while no member answered: one file each, in a directory that the member reads when it is back.
- * Reported ones move to its subdirectory `told`.
- */
-
 const ENDING = ".json";
 
-/** It is on disk on return. Files that root creates get the directory's owner. @throws {Error} if it cannot be written. */
+/**
+ * Writes a record, which is on disk when the function returns. Files that root creates get the directory's
+ * owner.
+ * @throws {Error} if the record cannot be written.
+ */
 export function leaveTrace(directory: string, access: LocalAccess): void {
   if (!existsSync(directory)) {
     const owner = process.getuid?.() === 0 ? ownerOf(dirname(directory)) : null;
@@ -20,7 +24,7 @@ export function leaveTrace(directory: string, access: LocalAccess): void {
   writeDurably(join(directory, `${access.id}${ENDING}`), `${JSON.stringify(access)}\n`);
 }
 
-/** Records that were not reported yet, oldest first. */
+/** Returns the records that have not been reported yet, oldest first. */
 export function readTrace(directory: string): readonly LocalAccess[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory)
@@ -32,7 +36,7 @@ export function readTrace(directory: string): readonly LocalAccess[] {
     .sort((a, b) => a.atMs - b.atMs);
 }
 
-/** These are in the cluster state now. */
+/** Moves the records with these ids, which the cluster state has now, to the subdirectory `told`. */
 export function moveTold(directory: string, ids: ReadonlySet<string>): void {
   const told = readTrace(directory).filter(({ id }) => ids.has(id));
   if (told.length === 0) return;

@@ -1,3 +1,7 @@
+/**
+ * Handles the supervisor messages that probe the source of a standby cluster, and that compare local WAL with
+ * the source's.
+ */
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { SOURCE_LOOK_MS_MAX } from "../../cluster/site/source-facts.ts";
@@ -9,7 +13,10 @@ import type { Parts } from "../parts.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 
-/** All hosts have the same login. @throws {RequestRefused} if the primary goes away before it has told its facts. */
+/**
+ * Probes the source's hosts, which all have the same login.
+ * @throws {RequestRefused} if the primary stops answering before it has reported its facts.
+ */
 export function askAboutSource(
   { configuration, installation }: Parts,
   { hosts, wantsFacts }: SupervisorRequest<"look-at-source">,
@@ -34,7 +41,10 @@ export function askAboutSource(
   });
 }
 
-/** A copy makes the directories that are missing. */
+/**
+ * Checks whether this host can write the directory. A clone creates missing directories, so for those the
+ * nearest existing parent decides.
+ */
 function mayMake(directory: string): boolean {
   if (!existsSync(directory)) return mayMake(dirname(directory));
   try {
@@ -45,7 +55,10 @@ function mayMake(directory: string): boolean {
   }
 }
 
-/** @throws {RequestRefused} if the source does not answer. */
+/**
+ * Compares the last local WAL before `lsn` with the source's.
+ * @throws {RequestRefused} if the source does not answer.
+ */
 export async function askForLikeness(
   { configuration, installation: { binDirectory }, data, paths }: Parts,
   { source, lsn, ...history }: SupervisorRequest<"compare-with-source">,

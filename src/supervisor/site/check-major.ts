@@ -1,4 +1,7 @@
-/** What a host needs whose site is to copy another major from the one that it follows. */
+/**
+ * Checks and prepares a host of a standby cluster that is to clone another major version from the primary
+ * site.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
@@ -8,12 +11,16 @@ import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 
-/** Less than the member waits. */
+/** The time limit for the checks. It is shorter than the member waits for the answer. */
 const CHECK_MS_MAX = 40_000;
 
 const refusal = (why: string) => new RequestRefused("program-failed", why);
 
-/** A standby has the catalogs of the other site, so it knows the extensions itself. @throws {RequestRefused} with what the host lacks. */
+/**
+ * Checks whether this host could run the data under the given major version. A standby has the other site's
+ * catalogs, so it can list the required extensions itself.
+ * @throws {RequestRefused} with what the host lacks.
+ */
 export async function checkMajor(
   parts: Parts,
   { major, parameters }: SupervisorRequest<"check-major">,
@@ -26,7 +33,11 @@ export async function checkMajor(
     throw refusal(`PostgreSQL ${major} lacks the extensions ${missing.join(", ")}. Install them for it`);
 }
 
-/** Before a clone of another major, for which the whole site stops its servers. @throws {RequestRefused} if the copy would not start. */
+/**
+ * Prepares a clone of another major version, for which the whole site stops its servers. It does nothing for
+ * other clones.
+ * @throws {RequestRefused} if the clone would not start.
+ */
 export async function prepareMajor(
   parts: Parts,
   { newMajor, newParameters = {}, newArchive }: SupervisorRequest<"clone">,
@@ -40,13 +51,17 @@ export async function prepareMajor(
     AbortSignal.any([signal, AbortSignal.timeout(CHECK_MS_MAX)]),
   );
   if (newArchive === undefined) return;
-  // A site without an archive is still better than none, and its trials tell of that.
+  // A failure is only logged. A site without an archive is still better than no site, and its readiness tests
+  // report the problem.
   await beginArchive(newArchive).catch((error: unknown) =>
     parts.log.warn("supervisor.clone.archive-not-made", { directory: newArchive, why: messageOf(error) }),
   );
 }
 
-/** @returns the extensions that the major offers. */
+/**
+ * Requires that the major version is installed, and starts with these parameters.
+ * @returns the extensions that it offers.
+ */
 async function requireStarts(
   { installation, configuration }: Parts,
   major: number,

@@ -1,4 +1,7 @@
-/** The password and the CAs of a server outside the cluster, as files for libpq. The password is in no other file of the supervisor. */
+/**
+ * Manages the files from which libpq reads the password and the CA certificates of a server outside the
+ * cluster. The password is in no other file of the supervisor.
+ */
 import { createHmac, randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,23 +17,29 @@ const ANY_SERVER = "*:*:*:*:";
 
 export class SourceLogins {
   readonly #directory: string;
-  /** A file's name says nothing of the password. */
+  /** A random key for the hash in file names, so that a name reveals nothing about the password. */
   readonly #nameKey = randomBytes(16);
   /** How many programs use each password file. */
   readonly #users = new Map<string, number>();
 
-  /** Removes what the programs of an earlier supervisor have left. */
+  /** Removes the files that the programs of an earlier supervisor have left behind. */
   constructor(stateDirectory: string) {
     this.#directory = stateDirectory;
     this.#removeAll(OF_PROGRAM, []);
   }
 
-  /** The names have the epoch, so that a WAL receiver with an old connection string finds no password after a pledge. */
+  /**
+   * Returns the paths of the WAL receiver's files. Their names contain the epoch, so that a WAL receiver with
+   * an old connection string finds no password after a pledge.
+   */
   ofReceiver(epoch: Epoch): MemberFiles {
     return this.#named(`upstream-${epoch}`);
   }
 
-  /** @param login undefined: the WAL receiver has none. Then it needs no disk space. */
+  /**
+   * Writes the WAL receiver's files for this epoch, and removes all its other files.
+   * @param login undefined if the WAL receiver has no such login. The call then needs no disk space.
+   */
   arrangeReceiver(login: SourceLogin | undefined, epoch: Epoch): void {
     const wanted = login === undefined ? [] : contentsOf(login, this.ofReceiver(epoch));
     this.#removeAll(
@@ -41,7 +50,10 @@ export class SourceLogins {
       if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeDurably(file, text);
   }
 
-  /** Settings that were stored by `withoutPassword`. If the file is gone they are not the wanted ones, and the member sends those again. */
+  /**
+   * Puts the password back into settings that were stored by `withoutPassword`. If the password file is gone,
+   * the result differs from the desired settings, and the member sends those again.
+   */
   withPassword(settings: ManagedSettings, epoch: Epoch): ManagedSettings {
     const { passwordFile } = this.ofReceiver(epoch);
     if (!existsSync(passwordFile)) return settings;
@@ -49,13 +61,19 @@ export class SourceLogins {
     return withOtherPassword(settings, escaped.replace(/\\(.)/g, "$1"));
   }
 
-  /** They exist only within `during`. */
+  /**
+   * Returns the paths of the files for a program such as `psql` or `pg_rewind`. The files exist only within
+   * `during`.
+   */
   ofProgram({ password, caPem }: SourceLogin): MemberFiles {
     const name = createHmac("sha256", this.#nameKey).update(JSON.stringify([password, caPem]));
     return this.#named(`source-${name.digest("hex").slice(0, 16)}`);
   }
 
-  /** Runs programs that connect to this server, which may also be a member. */
+  /**
+   * Runs `work` while the login files for this server exist. If the server is a member of the cluster, no
+   * files are needed.
+   */
   async during<T>({ outside }: Pick<Upstream, "outside">, work: () => Promise<T>): Promise<T> {
     if (outside === undefined) return work();
     const files = this.ofProgram(outside);
@@ -87,7 +105,7 @@ export class SourceLogins {
   }
 }
 
-/** The settings as they are stored. */
+/** Returns the settings as they are stored, with an empty string in place of the source's password. */
 export function withoutPassword(settings: ManagedSettings): ManagedSettings {
   return withOtherPassword(settings, "");
 }

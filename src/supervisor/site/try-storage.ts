@@ -1,6 +1,6 @@
 /**
- * Tries the archive and the place for backups as a primary would use them, with a small file that is no WAL. Storage may hang, so nothing
- * synchronous touches it.
+ * Tests the WAL archive and the backup location as a primary would use them, with a small file that is not
+ * WAL. Storage may hang, so no synchronous call touches it.
  */
 import { open, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -30,24 +30,37 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 
 type Request = SupervisorRequest<"try-storage">;
 
-/** Shorter than the message's deadline, so that the reason arrives. */
+/**
+ * The time limit for one access to storage. It is shorter than the message's deadline, so that the reason for
+ * a failure reaches the member.
+ */
 const STORAGE_MS = 20_000;
-/** No cluster gets that far, so `archive-get` reads the stanza and the data directory, and fetches nothing. */
+/**
+ * The history file of a timeline that no cluster reaches. `archive-get` for this name reads the stanza and
+ * the data directory, and fetches nothing.
+ */
 const NO_WAL = "7FFFFFFF.history";
 
-/** A file system that hangs keeps a thread for each request, so it gets one at a time. */
+/**
+ * The locations with a request that has missed its deadline and still hangs. A hanging file system blocks one
+ * thread for each request, so it gets no more requests until that one returns.
+ */
 const unanswered = new Set<string>();
 
-/** By data directory: where the file of the last trial is. The server may have stopped since, or got another archive. */
+/**
+ * The location of the last test file, by data directory. The server may have stopped since it was written, or
+ * have been given another archive.
+ */
 const writtenTo = new Map<string, ArchivePlace>();
 
 /**
- * The host's file may have options for PostgreSQL's archiver. With them `archive-push` would look for the file in a queue of WAL, or read a data
- * directory that a new site does not have yet.
+ * The host's pgBackRest configuration may have options that are meant for PostgreSQL's archiver. Unless they
+ * are overridden, `archive-push` would search for the file in a queue of WAL, or read a data directory that a
+ * new site does not have yet.
  */
 const PUSH_ONE_FILE = ["--no-archive-async", "--reset-archive-push-queue-max", "--reset-pg1-path"];
 
-/** Answers the message `try-storage`. @throws {Error} if `seek` or `remove` fails. */
+/** Answers the message `try-storage`. @throws {Error} if the step `seek` or `remove` fails. */
 export async function tryStorage(
   parts: Pick<Parts, "paths" | "clock">,
   request: Request,
@@ -55,12 +68,14 @@ export async function tryStorage(
   const { step, archiveCommand, tool } = request;
   const trial = new Trial(parts, request);
   const archive = archiveCommand === "" ? null : archivePlaceOf(archiveCommand);
-  // pgBackRest's backups need their WAL in their stanza, so that is the archive, or is going to be.
+  // pgBackRest's backups need their WAL in their stanza. So if no other archive is known, that stanza is the
+  // archive, or is going to be.
   const place = archive ?? (tool?.kind === "pgbackrest" ? tool : null);
   if (step === "seek") return place === null ? {} : trial.inTime(place, () => trial.seek(place));
   if (step === "remove") {
     const last = writtenTo.get(parts.paths.dataDirectory);
-    // pgBackRest has no public command that removes a file, so the next trial overwrites it.
+    // pgBackRest has no public command that removes a file, so its test file stays until the next test
+    // overwrites it.
     if (last?.kind === "directory") await trial.inTime(last, () => trial.removeFrom(last.directory));
     return {};
   }
@@ -134,14 +149,17 @@ class Trial {
 
   async #writeInto(directory: string): Promise<void> {
     for (const name of this.#names) {
-      // The other site may run as another user.
+      // The file is readable by everyone, because the other site may run as another user.
       await using file = await open(join(directory, name), "w", 0o644);
       await file.writeFile(this.#request.nonce);
       await file.sync();
     }
   }
 
-  /** pgBackRest gets the file as it gets a history file from PostgreSQL, and stores it in every repository. */
+  /**
+   * Pushes the test file to pgBackRest as PostgreSQL pushes a history file. pgBackRest stores it in every
+   * repository.
+   */
   async #writeStanza(tool: PgBackRest, isArchive: boolean): Promise<void> {
     const { system, nonce, archiveCommand } = this.#request;
     await this.#requireStanza(tool);
@@ -152,11 +170,15 @@ class Trial {
     }
     Object.assign(this.found, { hasFile: true, usesPush: true });
     if (!isArchive || system === undefined || toolInCommand(archiveCommand) !== null) return;
-    // A command that somebody wrote takes pg1-path from pgBackRest's file, and so does this one.
+    // A hand-written `archive_command` takes `pg1-path` from pgBackRest's configuration file, so this call
+    // tests that setting in the same way.
     await this.#run(tool, "archive-get", NO_WAL, join(this.#paths.stateDirectory, NO_WAL));
   }
 
-  /** The file that pgBackRest reads or writes on this host. PostgreSQL promises an archive names of letters, digits and dots. */
+  /**
+   * Returns the temporary local file that pgBackRest reads or writes. Its name has only letters, digits and
+   * dots, which is what PostgreSQL guarantees to an archive command.
+   */
   #ownFile(trialName: string) {
     const name = trialName.replaceAll(/[_-]/g, ".");
     const path = join(this.#paths.stateDirectory, name);
@@ -175,7 +197,10 @@ class Trial {
     return { ...this.found, hasFile: contents.includes(this.#request.nonce), usesPush: true };
   }
 
-  /** @returns what one repository has in both places of such a file. */
+  /**
+   * Fetches a test file from one repository.
+   * @returns the contents at both locations where such a file can be.
+   */
   async #fetch(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
     await using file = this.#ownFile(name);
     await this.#run(tool, `--pg1-path=${this.#paths.dataDirectory}`, "archive-get", file.name, file.path);
@@ -189,7 +214,10 @@ class Trial {
     for (const name of this.#names) await rm(join(directory, name), { force: true });
   }
 
-  /** It could only be tried with WAL, and a standby's WAL in the archive would mislead a restore. */
+  /**
+   * Judges a custom `archive_command` only by whether its program exists. Running the command would need real
+   * WAL, and a standby's WAL in the archive would mislead a restore.
+   */
   async ownCommand(): Promise<Verdict> {
     const program = firstProgramOf(this.#request.archiveCommand);
     if (program !== null) {
@@ -208,13 +236,14 @@ class Trial {
     };
   }
 
-  /** @param written the verdict on `place`. */
+  /** Tests the backup location. @param written the verdict on writing the test file to `place`. */
   async backups(tool: BackupTool, place: ArchivePlace | null, written: Verdict | null): Promise<Verdict> {
     if (tool.kind === "pg_basebackup")
       return this.judged(tool, async () => {
         await requireMounted(this.#paths.backupMountFile, tool.directory);
         await this.#writeInto(tool.directory);
-        // In the archive it stays until the other site has looked.
+        // If the backup directory is also the archive, the file stays until the other site has searched for
+        // it.
         if (place?.kind !== "directory" || place.directory !== tool.directory)
           await this.removeFrom(tool.directory);
       });
@@ -237,7 +266,7 @@ class Trial {
     });
   }
 
-  /** @throws {Error} if a repository cannot be read. */
+  /** Returns the stanza's state in each repository. @throws {Error} if a repository cannot be read. */
   async #stanzas(tool: PgBackRest) {
     const output = await this.#run({ ...tool, repository: null }, "--output=json", "info");
     const stanzas = stanzasInInfo(tool, output);
@@ -246,7 +275,7 @@ class Trial {
     return stanzas;
   }
 
-  /** @throws {Error} unless all repositories take this cluster's WAL. */
+  /** @throws {Error} unless every repository accepts this cluster's WAL. */
   async #requireStanza(tool: PgBackRest): Promise<void> {
     const offline = [`--pg1-path=${this.#paths.dataDirectory}`, "--no-online"];
     const create = shellCommand(
@@ -273,7 +302,7 @@ class Trial {
       deadlineMs: STORAGE_MS,
     });
     if (ran.ok) return ran.value.stdout.trim();
-    // So it says that a file is missing.
+    // pgBackRest reports a missing file by exit code 1 without a message.
     if (ran.error.exitCode === 1 && ran.error.stderr.trim() === "") return "";
     throw new Error(withoutHeaders(ran.error.message));
   }

@@ -2,16 +2,20 @@ import type { MessageKind } from "./messages.ts";
 import type { Answered, RequestOfKind, SupervisorResponse } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
 
-/** A way to the supervisor. */
+/** Anything through which requests can be sent to the supervisor. */
 export interface Askable {
   /**
-   * Resolves with the answer or the refusal. Rejects if the supervisor cannot be reached, or the message's deadline passes. The request
-   * may still be carried out then, so look before you repeat it.
+   * Resolves with the answer or the refusal. Rejects if the supervisor cannot be reached, or if the message's
+   * deadline passes. The request may still be carried out in that case, so check its effect before you repeat
+   * it.
    */
   request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>>;
 }
 
-/** @throws {RequestRefused} if the supervisor refuses. After any other error the outcome is unknown. */
+/**
+ * Sends a request to the supervisor, and returns the answer.
+ * @throws {RequestRefused} if the supervisor refuses. After any other error, the outcome is unknown.
+ */
 export async function ask<Kind extends MessageKind>(
   supervisor: Askable,
   request: RequestOfKind<Kind>,

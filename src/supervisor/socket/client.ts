@@ -21,7 +21,7 @@ export interface ConnectSupervisorOptions {
   readonly clock: Clock;
 }
 
-/** Connects a member to its supervisor. The error says that nobody answers there. */
+/** Connects a member to its supervisor. Returns an error if no supervisor answers on the socket. */
 export async function connectSupervisor(
   options: ConnectSupervisorOptions,
 ): Promise<Result<SupervisorClient, string>> {
@@ -38,7 +38,10 @@ function withSameParts(report: SupervisorReport, before: SupervisorReport): Supe
   return Object.fromEntries(parts) as SupervisorReport;
 }
 
-/** A connection to a supervisor. When it ends, all open requests reject, and a new one is needed. */
+/**
+ * A connection to a supervisor. When the connection closes, all pending requests reject, and a new client is
+ * needed.
+ */
 export class SupervisorClient implements Askable {
   readonly #clock: Clock;
   readonly #framing = new LineFraming();
@@ -48,10 +51,13 @@ export class SupervisorClient implements Askable {
   readonly #disconnectListeners = new Set<() => void>();
   #socket: Bun.Socket<undefined> | null = null;
   #nextId = 1;
-  /** The kinds of message that this supervisor knows. Null: it has not told them. */
+  /** The kinds of message that this supervisor supports. Null if the supervisor has not listed them. */
   #understood: ReadonlySet<string> | null = null;
   #told: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
-  /** The last whole report of a look, and its name in the supervisor. */
+  /**
+   * The last complete report that `look` has received, and the revision by which the supervisor identifies
+   * that report.
+   */
   #seen: { readonly report: SupervisorReport; readonly revision: number } | null = null;
 
   constructor(clock: Clock) {
@@ -71,7 +77,8 @@ export class SupervisorClient implements Askable {
             try {
               for (const line of this.#framing.push(chunk)) this.#received(line);
             } catch {
-              // Invalid data: the connection is useless, and all waiting callers learn of its end.
+              // Invalid data makes the connection useless. Closing the connection rejects all pending
+              // requests.
               socket.end();
             }
           },
@@ -108,7 +115,10 @@ export class SupervisorClient implements Askable {
     }
   }
 
-  /** A look that asks for nothing more. What has not changed since the last one does not travel, and is the same object. */
+  /**
+   * Requests the supervisor's report without any optional parts. If the report is unchanged since the last
+   * call, only its volatile fields are transferred. Unchanged parts keep their object identity.
+   */
   async look(): Promise<SupervisorResponse<"look">> {
     const seen = this.#seen;
     const response = await this.request({ kind: "look", since: seen?.revision ?? 0 });
@@ -119,20 +129,23 @@ export class SupervisorClient implements Askable {
     return { ok: true, look: report };
   }
 
-  /** Says something that is not answered. What is said again and again is serialised once. */
+  /** Sends a notice, which gets no response. A notice that is sent repeatedly is serialized only once. */
   tell({ health }: MemberNotice): void {
     if (this.#socket === null) return;
     if (this.#told?.health !== health) this.#told = { health, line: lineOf({ health }) };
     this.#writer.sendLine(this.#socket, this.#told.line);
   }
 
-  /** @returns a function that removes the listener. */
+  /** Registers a listener for the supervisor's events. @returns a function that removes the listener. */
   onEvent(listener: (event: SupervisorEvent) => void): () => void {
     this.#eventListeners.add(listener);
     return () => this.#eventListeners.delete(listener);
   }
 
-  /** Called once, when the supervisor or the connection is gone. @returns a function that removes the listener. */
+  /**
+   * Registers a listener that is called once, when the supervisor exits or the connection is lost.
+   * @returns a function that removes the listener.
+   */
   onDisconnect(listener: () => void): () => void {
     this.#disconnectListeners.add(listener);
     return () => this.#disconnectListeners.delete(listener);
@@ -145,7 +158,7 @@ export class SupervisorClient implements Askable {
   }
 
   #received(line: string): void {
-    // guacamole's own supervisor wrote the complete line, so its form is trusted.
+    // The line is complete, and guacamole's own supervisor wrote it, so its form is trusted.
     const message = parseJson(line) as
       | { readonly id: number; readonly response: SupervisorResponse }
       | { readonly event: SupervisorEvent };

@@ -1,4 +1,7 @@
-/** The handler of each message in `messages.ts`, except those that give PostgreSQL its role, which `Supervisor` has, and the front's. */
+/**
+ * The handlers of the messages in `messages.ts`. Two groups are elsewhere: `Supervisor` handles the messages
+ * that give PostgreSQL its role, and the main thread handles the messages of the lane `front`.
+ */
 
 import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
@@ -67,20 +70,29 @@ export interface AnsweringParts extends Parts {
   readonly restarting: Restarting;
 }
 
-/** The moment in which a request came. A queue or a disk may hold up its handler. */
+/**
+ * Facts that relate to the moment at which a request arrived. A handler needs them, because a queue or a slow
+ * disk may delay it.
+ */
 export interface Arrival {
-  /** False once the requesting member process has a successor. */
+  /** Returns false once a newer member process has replaced the one that sent the request. */
   readonly isCurrentMember: () => boolean;
-  /** As in `CurrentTask`. */
+  /**
+   * The value of `CurrentTask.stopCount` when the request arrived. Work that was requested before a later
+   * stop is not carried out.
+   */
   readonly stopCount: number;
 }
 
-/** The messages that the disk thread carries out. */
+/** The kinds of message that the disk thread handles. */
 export type DiskKind = KindIn<"beside" | "queue" | "interruptible">;
 
 type Returned<Fields> = Fields extends undefined ? Promise<void> | void : Promise<Fields> | Fields;
 
-/** Each refuses by throwing `RequestRefused`. */
+/**
+ * A handler for each kind of message on the disk thread. A handler refuses a request by throwing
+ * `RequestRefused`.
+ */
 export type Handlers = {
   readonly [Kind in DiskKind]: (
     parts: AnsweringParts,
@@ -95,7 +107,8 @@ export const HANDLERS = {
     postmaster.adopt();
     return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
   },
-  // `HandOver` decides by the report.
+  // This handler only refreshes what is known about the postmaster. `HandOver` then decides from the report
+  // in the response.
   "hand-over": ({ postmaster }) => postmaster.adopt(),
   hello: ({ memberGuard, leases }, request) => memberGuard?.introduce(request, () => leases.endRest()),
   "install-certificates": ({ configuration, postmaster }, request) => {
@@ -122,7 +135,8 @@ export const HANDLERS = {
   initdb: ({ cloning }, request) => cloning.initdb(request),
   "take-over": ({ existing }, request) => existing.takeOver(request),
   clone: async ({ jobs, inherited, configuration, cloning }, request) => {
-    // Without room beside the old data, a clone removes that first.
+    // If there is no free space next to the old data, a clone removes the old data first. Jobs that conflict
+    // with a clone are therefore stopped before it starts.
     await jobs.makeRoomFor("clone");
     await inherited.followData();
     await configuration.logins.during(request.source, () => cloning.clone(request));
@@ -226,7 +240,7 @@ export const HANDLERS = {
     if ((await data.requireControl()).systemIdentifier !== system)
       throw unavailable("the data directory on this host has a different system identifier than the cluster");
     await changeStanza(tool, step, paths.dataDirectory);
-    // After three failures PostgreSQL's archiver sleeps for a minute.
+    // After three failures, PostgreSQL's archiver sleeps for a minute. The reload wakes it.
     postmaster.reload();
   },
   "describe-storage": async ({ expiring }, request) => ({ storage: await expiring.describe(request) }),

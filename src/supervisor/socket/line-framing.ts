@@ -1,4 +1,4 @@
-/** Splits a stream of bytes into lines of JSON. A character can be split between chunks. */
+/** Splits a stream of bytes into lines of JSON. A multi-byte character may be split between two chunks. */
 export class LineFraming {
   readonly #decoder = new TextDecoder();
   #pending = "";
@@ -14,6 +14,6 @@ export class LineFraming {
   }
 }
 
-/** The encrypted cluster state of a backup travels in one line. */
+/** The maximum length of a backup's encrypted cluster state, which is sent in a single line. */
 export const SEALED_CHARACTERS_MAX = 32 * 2 ** 20;
 const MAX_LINE_CHARACTERS = SEALED_CHARACTERS_MAX + 2 ** 20;

@@ -1,19 +1,27 @@
 /**
- * Which connection speaks for the member. A request of an earlier member process can wait in a buffer while a process is frozen or
- * killed. If it were carried out after the next process has read the state, it would undo what that one relies on.
+ * Tracks which connection to the supervisor belongs to the current member process, so that late requests of
+ * an earlier process can be refused.
+ *
+ * 1. A member process sends a request, which waits in a socket buffer while a process is frozen or killed.
+ * 2. A new member process connects, and reads the supervisor's state.
+ * 3. The supervisor reads the old request. If it carried out that request, it would undo something that the
+ *    new process relies on.
  */
 export class MemberLines {
   #accepted = 0;
   #newest = 0;
   #isNewestOpen = false;
 
-  /** A new connection. @returns its number in order. */
+  /** Registers a new connection. @returns the connection's sequence number. */
   open(): number {
     this.#accepted += 1;
     return this.#accepted;
   }
 
-  /** This connection belongs to a member, so the member process of an earlier one is gone. */
+  /**
+   * Records that a connection belongs to a member. This implies that the member process of every earlier
+   * connection has exited.
+   */
   claim(line: number): void {
     this.#isNewestOpen ||= line >= this.#newest;
     this.#newest = Math.max(this.#newest, line);
@@ -23,12 +31,15 @@ export class MemberLines {
     if (line === this.#newest) this.#isNewestOpen = false;
   }
 
-  /** A member is connected. It may hang. */
+  /** Whether a member is connected. That member may still be unresponsive. */
   get hasMember(): boolean {
     return this.#isNewestOpen;
   }
 
-  /** False: a newer member process has spoken since. A connection that is newer still may belong to anybody. */
+  /**
+   * Returns false if a member process has claimed a newer connection. A connection that is newer than the
+   * current member's is accepted, and may belong to any client.
+   */
   isCurrentMember(line: number): boolean {
     return line >= this.#newest;
   }

@@ -41,7 +41,10 @@ export const healthPlace: Reader<HealthPlace> = object({
   program: text,
 });
 
-/** Roles and addresses become lines of pg_hba.conf, and roles stand in statements. */
+/**
+ * Reads a break-glass grant. The role and the address are checked strictly, because both become lines of
+ * `pg_hba.conf`, and the role is inserted into SQL statements.
+ */
 export const guardedGrant: Reader<GuardedGrant> = object({
   id: text,
   role: breakGlassRole,
@@ -66,10 +69,16 @@ function network(value: unknown, name: string): string {
   return address;
 }
 
-/** A reader drops the fields that it does not name, and an optional one would be dropped unnoticed. */
+/**
+ * Makes the compiler require a reader for every field of a request. A field without a reader is dropped, and
+ * for an optional field nobody would notice.
+ */
 type AllOf<Request> = Record<keyof Request, unknown>;
 
-/** The part that a restore and a rehearsal share. Its values become arguments and a shell command, which the scope `admin` may give. */
+/**
+ * The fields that a restore and a restore test share. Their values become program arguments and a shell
+ * command, which a caller with the scope `admin` is allowed to supply.
+ */
 const RECOVERY = {
   source: kindAndValue(["directory", "command"]),
   restoreCommand: text,
@@ -108,6 +117,7 @@ export const searchRequest = object({
   minRows: whole,
 } satisfies AllOf<SearchRequest>);
 
+/** Reads the plan for recovering a backup on a host that belongs to no cluster. */
 export const lonePlan = object({
   tool: backupTool,
   restoreCommand: text,
@@ -127,7 +137,7 @@ export const rehearsalRequest = object({
   checks: listOf(object({ database: text, sql: lines })),
 } satisfies AllOf<RehearsalRequest>);
 
-/** A `filledBefore` of null counts as absent. */
+/** Reads what the member knows about the WAL archive. A `filledBefore` of null is treated as absent. */
 export function notedArchive(value: unknown, name: string): NotedArchive {
   const file = orNull(walFile);
   const { filledBefore, ...noted } = object({
@@ -139,7 +149,7 @@ export function notedArchive(value: unknown, name: string): NotedArchive {
   return filledBefore === null ? noted : { ...noted, filledBefore };
 }
 
-/** Each kind of tool has its own fields. */
+/** Reads the configuration of a backup tool. Each kind of tool has its own fields. */
 export function backupTool(value: unknown, name: string): BackupTool {
   const { kind } = record(value, name);
   if (kind === "pg_basebackup")
@@ -147,7 +157,7 @@ export function backupTool(value: unknown, name: string): BackupTool {
   return pgBackRest(value, name);
 }
 
-/** The one tool that has stanzas. */
+/** Reads the configuration of pgBackRest, which is the only backup tool that has stanzas. */
 export function pgBackRest(value: unknown, name: string): PgBackRest {
   const { kind } = record(value, name);
   if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
@@ -155,14 +165,17 @@ export function pgBackRest(value: unknown, name: string): PgBackRest {
   return { kind, ...object(fields)(value, name) };
 }
 
-/** The ids of its keys become the name of a file. */
+/**
+ * Reads the encrypted cluster state for a backup. The key ids are checked, because they become part of a file
+ * name.
+ */
 export function sealedState(value: unknown, name: string): SealedState {
   const state = object({ keyIds: texts, text })(value, name);
   if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
   return state;
 }
 
-/** Each kind of step has its own fields. */
+/** Reads one step of removing old backups or WAL. Each kind of step has its own fields. */
 export function removalStep(value: unknown, name: string): RemovalStep {
   const { kind } = record(value, name);
   if (kind === "remove-backups") return { kind, ...object({ names: texts })(value, name) };
@@ -171,7 +184,7 @@ export function removalStep(value: unknown, name: string): RemovalStep {
   return { kind, ...object({ cut })(value, name) };
 }
 
-/** Of a relation's file in a data directory, or empty. */
+/** Reads the path of a relation's file relative to the data directory. The path may also be empty. */
 export function insidePath(value: unknown, name: string): string {
   const path = text(value, name);
   if (!/^(?:(?:base|pg_tblspc)(?:\/\w+)+(?:\.\d+)?)?$/.test(path))
@@ -179,7 +192,10 @@ export function insidePath(value: unknown, name: string): string {
   return path;
 }
 
-/** The file of a relation, also of a shared catalog, relative to the data directory. */
+/**
+ * Reads the path of a relation's file relative to the data directory. Unlike `insidePath`, this reader also
+ * accepts the files of shared catalogs.
+ */
 export function relationPath(value: unknown, name: string): string {
   const path = text(value, name);
   return /^global\/\d\w*(?:\.\d+)?$/.test(path) ? path : insidePath(path, name);

@@ -1,4 +1,11 @@
-/** Every message to the supervisor, by the `kind` of its line. `cluster/messages/message.ts` explains the form. */
+/**
+ * Declares every message that can be sent to the supervisor, keyed by its `kind`.
+ * `cluster/messages/message.ts` explains the form of a declaration.
+ *
+ * Every successful response contains the supervisor's report (`SupervisorReport`), in addition to the fields
+ * that `answer` declares. A member and its supervisor may be of different releases, so kinds and fields keep
+ * their released spelling.
+ */
 
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import type { HostFacts } from "../../cluster/adopt/host.ts";
@@ -79,38 +86,72 @@ import {
   searchRequest,
 } from "./message-fields.ts";
 
-/** The archive, or the storage for backups, may be far away. */
+/**
+ * The deadline for a request that accesses the WAL archive or the backup storage, which may be remote and
+ * slow.
+ */
 const ARCHIVE_MS = 130_000;
-/** Up to five such commands. */
+/**
+ * The deadline for a request that archives a WAL file, which may run up to five archive or restore commands.
+ */
 const OFFER_MS = 310_000;
-/** Remote storage is slow to list, and a large copy slow to remove. */
+/**
+ * The deadline for the steps of a restore. Remote storage is slow to list, and a large copy is slow to
+ * remove.
+ */
 const RESTORE_MS = 600_000;
 
-/** See `ToolFields`. */
+/** The fields that name a backup tool. See `ToolFields`. */
 const TOOL = { tool: optional(backupTool), directory: optional(text) };
-/** The asker cannot just ask again in its next turn, so the deadline is longer. */
+/**
+ * `isPatient` selects a longer deadline. It is for a caller that cannot simply ask again in the next
+ * iteration of a loop.
+ */
 const PATIENCE = { isPatient: flag };
+/**
+ * The fields of a `look` request, which fetches the supervisor's report. Most fields request an optional part
+ * of that report.
+ */
 const LOOK = {
   ...PATIENCE,
-  /** The control file is read anew although PostgreSQL runs: SQL cannot report its content yet. */
+  /**
+   * Makes the supervisor reread the control file although PostgreSQL is running, because SQL cannot report
+   * the file's content yet.
+   */
   isStarting: flag,
-  /** The report has `walUntilLsn`: of a standby that gets nothing. */
+  /** Requests `walUntilLsn` in the report. The member sets this flag for a standby that receives no WAL. */
   wantsWal: flag,
-  /** The report has `reach` although PostgreSQL runs. */
+  /** Requests `reach` in the report even though PostgreSQL is running. */
   wantsReach: flag,
-  /** The report has `wholeLsn`: the end of the last whole record up to this end of a page. */
+  /**
+   * Requests `wholeLsn` in the report: the end of the last complete WAL record up to this position, which is
+   * the end of a page.
+   */
   wholeUpTo: optional(position),
-  /** The report has `walEnd`. The running standby is known to have all WAL before this position; 0 if nothing is known. */
+  /**
+   * Requests `walEnd` in the report. The value is an LSN before which the running standby is known to have
+   * all WAL, or 0 if nothing is known.
+   */
   endFrom: optional(lsn),
-  /** The report has the `obstacle` of the running standby that has come this far. Releases before 0.6.0 ignore it. */
+  /**
+   * Requests `obstacle` in the report, for a running standby that has reached these positions. Releases
+   * before 0.6.0 ignore this field.
+   */
   standsAt: optional(object({ timeline: timelineId, replayedLsn: lsn, receivedLsn: lsn })),
-  /** The answer has `understands`: the kinds of all messages. Releases before 0.5.0 do not tell them. */
+  /**
+   * Requests `understands` in the answer, which lists all kinds of message that the supervisor supports.
+   * Releases before 0.5.0 do not list them.
+   */
   wantsKinds: flag,
-  /** The report has the `headway` of this work. It takes two such looks to see an advance. */
+  /**
+   * Requests the progress of this kind of work as `headway` in the report. It takes two such requests to
+   * detect progress.
+   */
   watches: optional(oneOf(WATCHED_WORK)),
   /**
-   * The asker has the report that was answered with this `revision`; 0: none. If that still holds, the answer has `isUnchanged`, and its
-   * report is only a `MovingReport`. Releases before 0.5.0 ignore it.
+   * The `revision` of the report that the caller already has, or 0 if it has none. If that report is still
+   * valid, the answer has `isUnchanged`, and contains only a `MovingReport`. Releases before 0.5.0 ignore
+   * this field.
    */
   since: optional(duration),
 };
@@ -118,14 +159,22 @@ const STOP = {
   mode: oneOf(["fast", "immediate"]),
   deadlineMs: whole,
   whileAdvancing: flag,
-  /** As in `StopLimit`. */
+  /**
+   * With `whileAdvancing`, the time that PostgreSQL gets to write its shutdown checkpoint even if it shows no
+   * progress. See `StopLimit`.
+   */
   cleanWithinMs: optional(whole),
-  /** As in `StopLimit`. Releases before 0.6.0 ignore it, and always wait. */
+  /**
+   * Whether the stop waits for logical consumers to confirm their changes (see `StopLimit`). Releases before
+   * 0.6.0 ignore this field, and always wait.
+   */
   awaitsConsumers: flag,
 };
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
-/** See `RehearsalPlace`. */
+/**
+ * The `rehearsal-dir` in which a temporary copy is created, and the name of the member. See `RehearsalPlace`.
+ */
 const PLACE = { place: optional(object({ directory: text, member: text })) };
 const FINISH = { withinMs: whole };
 
@@ -152,56 +201,77 @@ export const MESSAGES = {
     lane: "interruptible",
   }),
   /**
-   * `fast` escalates to `immediate` after the request's `deadlineMs`, which `whileAdvancing` counts from the last advance (releases before 0.5.0
-   * ignore that). Answered once the postmaster is gone, and a disk that hangs is back.
+   * Stops PostgreSQL. The mode `fast` escalates to `immediate` after the request's `deadlineMs`. With
+   * `whileAdvancing`, that time is measured from the last progress, but releases before 0.5.0 ignore this
+   * flag. The response comes once the postmaster has exited, and a hanging disk responds again.
    */
   stop: message({
     request: STOP,
     deadlineMs: (stop) => (stop.whileAdvancing ? ADVANCING_MS : Math.max(60_000, stop.deadlineMs + 20_000)),
   }),
   /**
-   * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An
-   * older stamp never shortens what stands, and one that is over by now extends nothing.
+   * Allows PostgreSQL to run as the primary of `epoch` until `stampMs + durationMs` on this host's clock.
+   * `stampMs` comes from an earlier report of this supervisor. An older timestamp never shortens the current
+   * lease, and an extension that has already expired has no effect.
    */
   "extend-lease": message({ request: { epoch, stampMs: duration, durationMs: duration }, deadlineMs: 1_000 }),
-  /** Ends the WAL receiver, so that PostgreSQL connects anew, or the clone or rewind that runs. Releases before 0.5.0 refuse it. */
+  /**
+   * Terminates either the WAL receiver, so that PostgreSQL reconnects, or the running clone or rewind.
+   * Releases before 0.5.0 refuse this message.
+   */
   "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
   /**
-   * Closes the connections of these sessions, and lets their processes live. Where the host does not allow that, the session is ended.
-   * Releases before 0.6.0 refuse it.
+   * Closes the connections of the given sessions without terminating their processes. If the host does not
+   * allow that, the session is terminated instead. Releases before 0.6.0 refuse this message.
    */
   "disconnect-clients": message({ request: { pids: listOf(whole) }, deadlineMs: 1_000 }),
-  /** Ends the connections that have stalled in their login. Releases before 0.6.0 refuse it. */
+  /**
+   * Terminates the connections that have stalled during their login. Releases before 0.6.0 refuse this
+   * message.
+   */
   "end-stalled-logins": message({ answer: trusted<{ readonly endedLogins: number }>, deadlineMs: 2_000 }),
 
   /**
-   * The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. `storeKey` opens its
-   * database for the member that is started in its place; without it, that one finds the key by itself.
+   * Identifies the member's process, so that the supervisor can replace a frozen or exited member while a
+   * lease is held. This works only if both run on the same host. `storeKey` lets the replacement open the
+   * member's database. Without it, the replacement finds the key by itself.
    */
   hello: message({ request: { pid: whole, startTicks: whole, storeKey: optional(text) }, deadlineMs: 5_000 }),
-  /** TLS material for PostgreSQL and for its replication connections; the key never leaves the state directory. */
+  /**
+   * Installs the TLS certificates and key for PostgreSQL and its replication connections. The key never
+   * leaves the state directory.
+   */
   "install-certificates": message({
     request: {
       caPem: lines,
       certificatePem: lines,
       privateKeyPem: lines,
-      /** Lists of revoked certificates, one of each authority in `caPem`. Null, or of an older member absent: there are none. */
+      /**
+       * The certificate revocation lists, one for each CA in `caPem`. Null if there are none. An older member
+       * omits the field, which means the same.
+       */
       revocationsPem: defaulted<string | null>(lines, null),
-      /** Absent: it stays as it is. */
+      /** The certificates that the operator supplies. If absent, the installed ones stay unchanged. */
       own: optional(ownTls),
     },
     deadlineMs: 5_000,
   }),
   /**
-   * All break-glass grants, with their ends, which the supervisor enforces even without the member. When it is answered, PostgreSQL has
-   * their rules.
+   * Sends all break-glass grants with their expiry times, which the supervisor enforces even without the
+   * member. When the response arrives, PostgreSQL has the rules for these grants.
    */
   "guard-break-glass": message({ request: { grants: listOf(guardedGrant) }, deadlineMs: 5_000 }),
-  /** Where this supervisor answers load balancers, for a member that is about to listen there. */
+  /**
+   * Lists the ports on which this supervisor answers load balancers. A member asks before it listens on them.
+   */
   "list-shared-ports": message({ answer: ports, deadlineMs: 2_000, lane: "front", isOpenToOldMember: true }),
-  /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */
+  /**
+   * Sends the addresses on which the member answers load balancers. The supervisor answers there whenever the
+   * member does not. If `place` is null, the supervisor closes these ports.
+   */
   "share-health": message({
-    // With `calmMs` the member's looks are its word of life, and come this often. Releases before 0.5.0 ignore it, and lack `hearsLooks`.
+    // If `calmMs` is set, the member's `look` requests serve as its heartbeat, and arrive at that interval.
+    // Releases before 0.5.0 ignore the field, and their answer lacks `hearsLooks`.
     request: { place: nullable(healthPlace), calmMs: optional(duration) },
     answer: trusted<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
     deadlineMs: 5_000,
@@ -209,9 +279,9 @@ export const MESSAGES = {
     isOpenToOldMember: true,
   }),
   /**
-   * The next supervisor asks for this one's place (`successor.ts`). Granted, this one answers nobody any more, and lets go of the
-   * lock; should the next one not come up, it goes on. Refused while something is under way.
-   * `dropsWatchdog`: the next one does not feed this one's watchdog device.
+   * A new supervisor asks to replace this one (`successor.ts`). If this supervisor agrees, it stops answering
+   * and releases its lock, but it resumes if the new one does not start. It refuses while work is in
+   * progress. `dropsWatchdog` means that the new supervisor will not feed this one's watchdog device.
    */
   "hand-over": message({
     request: { dropsWatchdog: flag },
@@ -220,7 +290,11 @@ export const MESSAGES = {
     isOpenToOldMember: true,
   }),
 
-  /** Tells of the orderly end (`orderly-end.ts`), and begins it unless it is under way. Releases before 0.5.0 refuse it, and the next two. */
+  /**
+   * Returns the status of the host's orderly shutdown (`orderly-end.ts`). With `begin`, it also starts that
+   * shutdown, unless one is in progress. Releases before 0.5.0 refuse this message, `cancel-end` and
+   * `follow-end`.
+   */
   "end-host": message({
     request: { begin: optional(object({ withinMs: whole, drainMs: optional(whole), isFinal: flag })) },
     answer: ending,
@@ -232,7 +306,10 @@ export const MESSAGES = {
     deadlineMs: 5_000,
     lane: "front",
   }),
-  /** The member asks how far the end is, and says what a step of it is to wait for. */
+  /**
+   * The member asks how far the orderly shutdown has come. In `word`, it reports what a step of the shutdown
+   * must wait for.
+   */
   "follow-end": message({
     request: {
       word: optional(object({ step: text, awaited: optional(text), whyNoHandOver: optional(text) })),
@@ -242,135 +319,189 @@ export const MESSAGES = {
     lane: "front",
   }),
 
-  /** The WAL that was kept before rewinds. */
+  /** Lists the diverged WAL that was saved before each `pg_rewind`. */
   "list-forks": message({
     answer: trusted<{ readonly forks: readonly Fork[] }>,
     deadlineMs: 8_000,
     isOpenToOldMember: true,
   }),
-  /** Has PostgreSQL read rules for connections, beside the running server. Nothing comes into force. */
+  /**
+   * Has PostgreSQL validate `pg_hba.conf` and `pg_ident.conf` rules, separately from the running server. The
+   * rules do not take effect.
+   */
   "try-access": message({
     request: { lines: accessLines },
     answer: trusted<{ readonly trial: AccessTrial }>,
     deadlineMs: 25_000,
     isOpenToOldMember: true,
   }),
-  /** Whether PostgreSQL would start with these: `program-failed`, with its message, if not. */
+  /**
+   * Checks whether PostgreSQL would start with the operator's certificates. If not, the request is refused
+   * with `program-failed` and PostgreSQL's message.
+   */
   "try-own-tls": message({ request: { own: ownTls }, deadlineMs: 5_000, isOpenToOldMember: true }),
-  /** Connects to a server as a WAL receiver does, for half the deadline at most, and receives nothing. */
+  /**
+   * Tests a connection to a server as a WAL receiver would make it, without receiving any WAL. The attempt
+   * takes at most half of the deadline.
+   */
   "try-upstream": message({
     request: { source: upstream },
     answer: trusted<{ readonly upstreamProblem?: string }>,
     deadlineMs: 10_000,
     isOpenToOldMember: true,
   }),
-  /** Asks servers outside the cluster which of them accepts writes. Facts come if they are wanted, and one does. */
+  /**
+   * Asks servers outside the cluster which of them accepts writes. The answer has `sourceFacts` if
+   * `wantsFacts` is set and one of the servers accepts writes.
+   */
   "look-at-source": message({
     request: SOURCE_HOSTS,
     answer: trusted<{ readonly sourceLook: SourceLook; readonly sourceFacts?: SourceFacts }>,
     deadlineMs: ({ wantsFacts }) => SOURCE_LOOK_MS_MAX + (wantsFacts ? 5_000 : 2_000),
     isOpenToOldMember: true,
   }),
-  /** Whether a server with this history has the WAL that ends here at `lsn`. */
+  /**
+   * Checks whether the source server, which has the given timeline history, contains the WAL that ends at
+   * `lsn` on this host.
+   */
   "compare-with-source": message({
     request: { source: upstream, timeline: timelineId, ancestors, lsn },
     answer: trusted<{ readonly likeness: Likeness }>,
     deadlineMs: SOURCE_LOOK_MS_MAX + 2_000,
     isOpenToOldMember: true,
   }),
-  /** Whether the record that ends at this position is the checkpoint of a shutdown. */
+  /** Checks whether the WAL record that ends at the given position is a shutdown checkpoint. */
   "read-last-record": message({
     request: { timeline: timelineId, lsn },
     answer: trusted<{ readonly isShutdown: boolean }>,
     deadlineMs: 4_000,
     isOpenToOldMember: true,
   }),
-  /** Which blocks of these parts the kernel has cached, and how much memory there is for files. */
+  /**
+   * Finds which blocks of the given file parts are in the kernel's page cache, and how much memory is
+   * available for that cache.
+   */
   "find-cached": message({
     request: { parts: listOf(object({ path: relationPath, offset: whole, blockBytes: whole })) },
     answer: trusted<{ readonly found: readonly SeenPart[]; readonly roomBytes: number }>,
     deadlineMs: 60_000,
     lane: "interruptible",
   }),
-  /** Reads blocks of one file into the kernel's cache. */
+  /** Reads blocks of one file into the kernel's page cache. */
   "read-blocks": message({
     request: { path: relationPath, runs: listOf(object({ offset: whole, bytes: whole })) },
     deadlineMs: 60_000,
     lane: "interruptible",
   }),
-  /** The hardware. */
+  /** Describes the host's hardware. */
   "describe-machine": message({
     answer: trusted<{ readonly machine: MachineFacts }>,
     deadlineMs: 5_000,
     isOpenToOldMember: true,
   }),
-  /** The PostgreSQL that ran here before guacamole. */
+  /** Describes the PostgreSQL server that ran on this host before guacamole. */
   "describe-existing": message({
     answer: trusted<{ readonly existing: ExistingServer }>,
     deadlineMs: 8_000,
     isOpenToOldMember: true,
   }),
-  /** All that the plan of a takeover needs to know of this host. */
+  /** Returns everything that the plan of an adoption needs to know about this host. */
   "describe-host": message({
     request: { major: orNull(whole), directories: texts },
     answer: trusted<{ readonly host: HostFacts }>,
     deadlineMs: 20_000,
     isOpenToOldMember: true,
   }),
-  /** Uses of local access on this host. `told` names those that are recorded already. */
+  /**
+   * Lists the uses of local break-glass access on this host. `told` has the ids of the uses that are already
+   * recorded in the cluster state.
+   */
   "list-local-access": message({
     request: { told: texts },
     answer: trusted<{ readonly localAccess: readonly LocalAccess[] }>,
     deadlineMs: 5_000,
     isOpenToOldMember: true,
   }),
-  /** Whether PostgreSQL would start with these parameters instead of its present ones: `program-failed`, with its message, if not. */
+  /**
+   * Checks whether PostgreSQL would start with the given parameters instead of its current ones. If not, the
+   * request is refused with `program-failed` and PostgreSQL's message.
+   */
   "try-parameters": message({
     request: { major: optional(nullable(whole)), parameters, names: optional(texts) },
     answer: trusted<{ readonly libraries?: LibraryAnswer }>,
     deadlineMs: 25_000,
   }),
-  /** Whether this host could run a copy of its data at that major: `program-failed`, with what it lacks, if not. From release 0.5.0 on. */
+  /**
+   * Checks whether this host could run a copy of its data with the given major version. If not, the request
+   * is refused with `program-failed` and a description of what is missing. This message exists from release
+   * 0.5.0 on.
+   */
   "check-major": message({ request: { major: whole, parameters }, deadlineMs: 45_000 }),
-  /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
+  /**
+   * Disables the methods by which PostgreSQL was started before its data was adopted. This also works while
+   * the server is running. If a method cannot be disabled, the refusal names it.
+   */
   "close-former-ways": message({ deadlineMs: 20_000, lane: "queue" }),
 
-  /** The file system of `pg_wal`. Releases before 0.5.0 refuse it, and the next one. */
+  /**
+   * Describes the space on the file system of `pg_wal`. Releases before 0.5.0 refuse this message and
+   * `keep-wal`.
+   */
   "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalRoom }>, deadlineMs: 5_000 }),
-  /** Raises `wal_keep_size` for other members, by a reload. Null: it is as configured again. */
+  /**
+   * Raises `wal_keep_size` with a reload, to retain WAL for other members. A `megabytes` of null restores the
+   * configured value.
+   */
   "keep-wal": message({ request: { megabytes: nullable(whole) }, deadlineMs: 10_000 }),
   /**
-   * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, as far as PostgreSQL does not need it. Null: before what the `wal_keep_size` in
-   * the files keeps. Releases before 0.6.0 refuse it.
+   * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, except for WAL that PostgreSQL needs. If
+   * `beforeLsn` is null, the limit is the start of the WAL that the `wal_keep_size` in the configuration
+   * files retains. Releases before 0.6.0 refuse this message.
    */
   "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: whole }, deadlineMs: 60_000 }),
 
-  /** How far the archive has all WAL. Null: there is no archive. */
+  /** Informs the supervisor how far the WAL archive is complete. `archive` is null if there is no archive. */
   "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),
-  /** WAL of earlier timelines that may not be in the archive, and what is known of the archive. The files are those of a primary. */
+  /**
+   * Lists the inherited WAL files, which belong to earlier timelines and may be missing from the archive, and
+   * returns what is known about the archive. Only a primary has such files.
+   */
   "list-inherited-wal": message({
     answer: trusted<{
       readonly inheritedWal: {
         readonly files: readonly InheritedFile[];
         readonly fromWal: string | null;
-        /** As it was noted last. Null: none was. Absent: a supervisor of 0.4.0 or before. */
+        /**
+         * The `lastWal` of the latest `note-archive` message, or null if none was recorded. A supervisor of
+         * 0.4.0 or earlier omits the field.
+         */
         readonly lastWal?: string | null;
       };
     }>,
     deadlineMs: 2_000,
   }),
-  /** Sets the archive mark of such a file (`inherited-wal.ts`). */
+  /**
+   * Sets the archive status of an inherited WAL file (`inherited-wal.ts`). With `offered`, PostgreSQL
+   * archives the file. With `kept`, the file is retained but not archived. With `archived`, the file may be
+   * removed.
+   */
   "mark-wal": message({
     request: { as: oneOf(["offered", "kept", "archived"]), wal: walFile },
     deadlineMs: 2_000,
   }),
-  /** Compares such a file with the archive's. `isCutShort`: the other file is only the beginning of this one. */
+  /**
+   * Compares an inherited WAL file with the file of the same name in the archive. `isCutShort` means that the
+   * archived file is only the beginning of the local one.
+   */
   "ask-archive": message({
     request: { wal: walFile, restoreCommand: text },
     answer: trusted<{ readonly archived: ArchiveAnswer; readonly isCutShort?: true }>,
     deadlineMs: ARCHIVE_MS,
   }),
-  /** Archives a file of `pg_wal` again. One of `probes` must come back from the archive first. Absent: it has just answered on this host. */
+  /**
+   * Archives a file from `pg_wal` again. First, one of the files in `probes` must be fetched successfully, to
+   * prove that the archive is reachable. `probes` is absent if the archive has just responded on this host.
+   */
   "offer-wal": message({
     request: {
       wal: walFile,
@@ -382,19 +513,30 @@ export const MESSAGES = {
     answer: trusted<{ readonly offered: OfferResult }>,
     deadlineMs: OFFER_MS,
   }),
-  /** Fetches a file of the history with these ancestors. Null: it is that file of this cluster. A problem has nothing of the command or its output. */
+  /**
+   * Fetches a WAL file from the archive, and checks it against the timeline history in `ancestors`.
+   * `walProblem` is null if the file is this cluster's file of that name. A problem never quotes the command
+   * or its output.
+   */
   "check-wal": message({
     request: { wal: walFile, restoreCommand: text, ancestors },
     answer: trusted<{ readonly walProblem: string | null }>,
     deadlineMs: ARCHIVE_MS,
   }),
-  /** Why PostgreSQL could not run `guacamole wal archive` into this directory. Null: it can. */
+  /**
+   * Checks whether PostgreSQL could run `guacamole wal archive` into the given directory. `archiveProblem` is
+   * the reason why not, or null if it could. `marks` and `unmarks` create and remove the marker that
+   * distinguishes the archive from an empty mount point.
+   */
   "try-archive": message({
     request: { directory: text, system: optional(text), marks: flag, unmarks: flag, trial: optional(whole) },
     answer: trusted<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }>,
     deadlineMs: 15_000,
   }),
-  /** One step of a trial of the storage that this host would use as primary. `archiveCommand` is empty if it has none. */
+  /**
+   * Runs one step of a test of the storage that this host would use as primary. `archiveCommand` is empty if
+   * the host has no such command.
+   */
   "try-storage": message({
     request: {
       step: oneOf(TRIAL_STEPS),
@@ -407,21 +549,21 @@ export const MESSAGES = {
     answer: trusted<{ readonly storageTrial: StorageTrial }>,
     deadlineMs: 45_000,
   }),
-  /** WAL that this member had not archived when it was primary last. */
+  /** Lists the WAL files that this member had not archived when it was last the primary. */
   "list-unarchived-wal": message({
     answer: trusted<{ readonly unarchivedWal: UnarchivedWal }>,
     deadlineMs: 2_000,
   }),
-  /** Archives such a file, if the archive does not have it. */
+  /** Archives one of the files that `list-unarchived-wal` lists, unless the archive already has it. */
   "archive-wal": message({
     request: { wal: walFile, archiveCommand: text, restoreCommand: text },
     answer: trusted<{ readonly archived: ArchiveAnswer }>,
     deadlineMs: OFFER_MS,
   }),
-  /** Such a file is not needed any more. */
+  /** Releases one of the files that `list-unarchived-wal` lists, because the file is no longer needed. */
   "forget-wal": message({ request: { wal: walFile }, deadlineMs: 2_000 }),
 
-  /** Answered once the backup has begun. */
+  /** Starts a backup. The response comes as soon as the backup has started. */
   "make-backup": message({
     request: {
       ...TOOL,
@@ -434,7 +576,10 @@ export const MESSAGES = {
     answer: backups,
     deadlineMs: 10_000,
   }),
-  /** With `onlyProgress` the storage is not asked, and no backup is listed. */
+  /**
+   * Lists the backups, and reports the progress of a running one. With `onlyProgress`, the storage is not
+   * accessed, and no backup is listed.
+   */
   "list-backups": message({
     request: { ...TOOL, ...PATIENCE, onlyProgress: flag },
     answer: backups,
@@ -443,44 +588,60 @@ export const MESSAGES = {
       return isPatient ? RESTORE_MS : ARCHIVE_MS;
     },
   }),
-  /** Why the tool, as this host has it, makes no backups. Null: nothing is known against it. The storage is not asked. */
+  /**
+   * Checks whether the backup tool, as installed on this host, can create backups. `toolProblem` is null if
+   * no problem was found. The storage is not accessed.
+   */
   "try-backup-tool": message({
     request: { tool: backupTool },
     answer: trusted<{ readonly toolProblem: string | null }>,
     deadlineMs: 2_500,
   }),
-  /** What each of pgBackRest's repositories has under the stanza's name. Releases before 0.5.0 refuse it, and the next one. */
+  /**
+   * Describes what each pgBackRest repository contains under the stanza's name. Releases before 0.5.0 refuse
+   * this message and `find-former-data`.
+   */
   "describe-stanza": message({
     request: { tool: pgBackRest },
     answer: trusted<{ readonly repositories: readonly RepositoryStanza[] }>,
     deadlineMs: ARCHIVE_MS,
   }),
-  /** What an earlier cluster has left in these places. Releases before 0.5.0 refuse it. */
+  /**
+   * Finds what an earlier cluster has left in the given directories and stanzas. Releases before 0.5.0 refuse
+   * this message.
+   */
   "find-former-data": message({
     request: { directories: texts, stanzas: listOf(pgBackRest) },
     answer: trusted<{ readonly findings: readonly StorageFinding[] }>,
     deadlineMs: RESTORE_MS,
     isOpenToOldMember: true,
   }),
-  /** Creates or upgrades the stanza, if the data here has this system identifier. */
+  /**
+   * Creates or upgrades the pgBackRest stanza, provided that this host's data has the system identifier
+   * `system`.
+   */
   "change-stanza": message({
     request: { tool: pgBackRest, step: oneOf(STANZA_STEPS), system: text },
     deadlineMs: ARCHIVE_MS,
   }),
-  /** For the retention. It and the next end a second before the calls that pass them on, so that their answers still arrive. */
+  /**
+   * Describes the backup storage for the retention policy. The deadlines of this message and `remove-old` are
+   * one second shorter than those of the host calls that relay them, so that the answers still arrive.
+   */
   "describe-storage": message({
     request: { tool: nullable(backupTool), systemIdentifier: text },
     answer: trusted<{ readonly storage: StorageReport }>,
     deadlineMs: 14_000,
   }),
-  /** One step of a removal. */
+  /** Runs one step of removing old backups or WAL. */
   "remove-old": message({
     request: { tool: backupTool, systemIdentifier: text, step: removalStep },
     answer: trusted<{ readonly removal: StepResult }>,
     deadlineMs: 19_000,
   }),
 
-  // `RestoreQuestion` describes these four.
+  // Starts a restore next to the data directory. `RestoreQuestion` documents this message,
+  // `describe-restore`, `adopt-restored` and `forget-restore`.
   "begin-restore": message({ request: { restore: restoreRequest }, answer: restore, deadlineMs: RESTORE_MS }),
   "describe-restore": message({
     request: { ...PATIENCE, withOutput: flag },
@@ -498,22 +659,30 @@ export const MESSAGES = {
     },
     answer: restore,
     deadlineMs: 60_000,
-    // Nothing may start, clone or rewind while the data changes places.
+    // No start, clone or rewind may run while the data directories are swapped.
     lane: "queue",
   }),
   "forget-restore": message({ answer: restore, deadlineMs: RESTORE_MS }),
-  /** Of a restore with `loneBackup`. Null: the backup is still being copied. */
+  /**
+   * Returns the encrypted cluster state from the backup of a restore that has `loneBackup`. `sealedState` is
+   * null while the backup is still being copied.
+   */
   "read-sealed-state": message({
     answer: trusted<{ readonly sealedState: string | null }>,
     deadlineMs: RESTORE_MS,
   }),
-  /** Lets such a restore recover its copy. */
+  /**
+   * Lets a restore that has `loneBackup` continue from the copy to the replay of WAL, according to `plan`.
+   */
   "recover-lone": message({ request: { plan: lonePlan }, deadlineMs: RESTORE_MS }),
 
-  /** Stops the work of this operation, if it runs here. Its report says when that is over. */
+  /**
+   * Cancels the work of the given operation, if it runs on this host. The report of that work shows when it
+   * has stopped.
+   */
   "cancel-work": message({ request: { operationId: text }, deadlineMs: 5_000 }),
 
-  // `RehearsalQuestion` describes these.
+  // Starts a restore test. `RehearsalQuestion` documents this message and `describe-rehearsal`.
   "begin-rehearsal": message({
     request: { rehearsal: rehearsalRequest, ...PLACE },
     answer: rehearsal,
@@ -521,17 +690,22 @@ export const MESSAGES = {
   }),
   "describe-rehearsal": message({ answer: rehearsal, deadlineMs: 20_000 }),
 
-  // `LookBackQuestion` describes these.
+  // Starts a search in the archived WAL, or the restore of a temporary copy. `LookBackQuestion` has the types
+  // of this message, `describe-look-back` and `close-look-back`.
   "begin-look-back": message({
     request: { operationId: text, search: optional(searchRequest), copy: optional(copyRequest), ...PLACE },
     answer: lookBack,
     deadlineMs: 20_000,
   }),
   "describe-look-back": message({ answer: lookBack, deadlineMs: 5_000 }),
-  /** It is answered once the copy is gone, and refused if its files stay. */
+  /**
+   * Closes the temporary copy. The response comes once the copy is removed, and is a refusal if its files
+   * remain.
+   */
   "close-look-back": message({ answer: lookBack, deadlineMs: RESTORE_MS }),
 
-  // `Action` describes these three. Looks show the result.
+  // Starts one step of a major upgrade, whose result appears in later reports. `Action` documents this
+  // message, `switch-upgrade` and `discard-upgrade`.
   "begin-upgrade-step": message({
     request: {
       operationId: text,
@@ -554,41 +728,51 @@ export const MESSAGES = {
     deadlineMs: 3_600_000,
     lane: "queue",
   }),
-  /** A piece of the upgraded data, in base64. */
+  /** Reads a piece of the upgraded data on the primary's host, and returns it in base64. */
   "read-upgraded": message({
     request: { operationId: text, path: insidePath, offset: whole },
     answer: trusted<{ readonly piece: string }>,
     deadlineMs: 10_000,
   }),
-  /** Takes such a piece from the primary's host, and says if another one is wanted. */
+  /**
+   * Gives a standby a piece of the upgraded data from the primary's host. The answer names the next piece
+   * that the standby needs, if there is one.
+   */
   "take-piece": message({
     request: { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
     answer: trusted<{ readonly wantedPiece?: PiecePlace }>,
     deadlineMs: 10_000,
   }),
 
-  /** Without `settings` it counts only if those of `settingsId` are known. */
+  /**
+   * Sends the desired state of the pooler. A request without `settings` is ignored unless the supervisor
+   * already has the settings of `settingsId`.
+   */
   "keep-pooler": message({
     request: {
       settingsId: text,
       settings: optional(poolerSettings),
       pause: nullable(poolerPause),
-      /** Absent: an older release. */
+      /** The state of the other hosts' poolers. A member of an older release omits the field. */
       others: optional(oneOf(OTHER_POOLERS)),
-      /** This host's primary takes no writes, because it is cut off. */
+      /** Set if this host's primary accepts no writes because it is cut off from the cluster. */
       isFenced: flag,
     },
     answer: pooler,
     deadlineMs: 1_000,
   }),
   "describe-pooler": message({ request: { isFresh: flag }, answer: pooler, deadlineMs: 1_000 }),
-  /** Waits until the pooler has left a server: by that pause, or else for another standby. */
+  /**
+   * Waits until the pooler no longer uses a server. With `pauseId`, the pooler must be in that pause.
+   * Otherwise it must have switched to another standby. The answer lists the transactions that still run
+   * after `withinMs`.
+   */
   "drain-pooler": message({
     request: DRAIN,
     answer: trusted<{ readonly running: readonly PooledTransaction[] }>,
     deadlineMs: ({ withinMs }) => Math.max(withinMs, LEAVE_MS_MIN) + 1_000,
   }),
-  /** Replaces the server connections to a database. Null: to all. */
+  /** Replaces the pooler's server connections to a database, or to all databases if `database` is null. */
   "reconnect-pooler": message({
     request: { database: nullable(text) },
     answer: connections,
@@ -599,24 +783,35 @@ export const MESSAGES = {
     answer: connections,
     deadlineMs: ENDING_MS_MAX + 2_000,
   }),
-  /** The pooler no longer counts as serving, and goes on accepting clients. `isOver`: it serves again. */
+  /**
+   * Makes the pooler report that it is not serving, although it continues to accept clients. `isOver`
+   * reverses that.
+   */
   "withdraw-pooler": message({
     request: { isOver: flag },
     answer: trusted<{ readonly isRunning: boolean }>,
     deadlineMs: 1_000,
   }),
-  /** Its port closes, each client is disconnected between two transactions, and it is not started again. */
+  /**
+   * Shuts the pooler down gracefully. Its port closes, each client is disconnected between two transactions,
+   * and the pooler is not restarted.
+   */
   "finish-pooler": message({ request: FINISH, deadlineMs: ({ withinMs }) => withinMs + 20_000 }),
   "end-pooler": message({ deadlineMs: 20_000 }),
-  /** The member was removed: the pooler's files go, and the passwords and keys in rules, parameters and the upstream. */
+  /**
+   * Erases the secrets of a removed member: the pooler's files, and the passwords and keys in access rules,
+   * parameters and the upstream. `fromFiles` names the settings that are secret because their values came
+   * from files.
+   */
   "erase-secrets": message({ request: { fromFiles: optional(listOf(text)) }, deadlineMs: 20_000 }),
 };
 
 export type MessageKind = keyof typeof MESSAGES;
 
-/** How long a member waits for the answer to this request. */
+/** Returns how long a member waits for the response to a request. */
 export function deadlineMsOf(request: { readonly kind: MessageKind }): number {
   const { deadlineMs } = MESSAGES[request.kind];
-  // The compiler does not see that the request and the function are of the same message.
+  // The cast is needed because the compiler cannot see that the request and the function belong to the same
+  // message.
   return typeof deadlineMs === "number" ? deadlineMs : deadlineMs(request as never);
 }

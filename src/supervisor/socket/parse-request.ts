@@ -7,19 +7,24 @@ import { type MemberNotice, type SupervisorRequest, unknownKindWords } from "./p
 
 const READERS = new Map(Object.entries(MESSAGES).map(([kind, { request }]) => [kind, object(request)]));
 
-/** A checked request from the socket. Nothing unparsed goes further. */
+/**
+ * A validated request from the socket, with its id. No request reaches a handler without being parsed into
+ * this form.
+ */
 export interface Envelope {
   readonly id: number;
   readonly request: SupervisorRequest;
 }
 
-/** The error in a message, and the id to answer to: null if not even that can be read. */
+/**
+ * The error in a malformed request, and the id to respond to. The id is null if not even that could be read.
+ */
 export interface MalformedRequest {
   readonly id: number | null;
   readonly message: string;
 }
 
-/** The error names the first field that is wrong. */
+/** Parses and validates one line from the socket. The error names the first invalid field. */
 export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> {
   let id: number | null = null;
   try {
@@ -31,10 +36,14 @@ export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> 
   }
 }
 
-/** A message of the member that gets no answer. Null: the line is none. */
+/**
+ * Recognizes a notice, which is a message from the member that gets no response. Returns a function that
+ * parses the notice, or null if the line is not a notice.
+ */
 export function parseNotice(line: string): (() => MemberNotice) | null {
   if (!line.startsWith(NOTICE_BEGINNING)) return null;
-  // Our own member wrote it, whole. That of another release may have another form, which `HealthResponder` allows for.
+  // The line is complete and comes from guacamole's own member, so it is not validated. A notice from another
+  // release may have another form, which `HealthResponder` allows for.
   return () => parseJson(line) as MemberNotice;
 }
 
@@ -44,6 +53,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
   const kind = text(fields["kind"], "kind");
   const read = READERS.get(kind);
   if (read === undefined) throw new Error(unknownKindWords(kind));
-  // The compiler does not see that the kind and the reader are of the same message.
+  // The cast is needed because the compiler cannot see that the kind and the reader belong to the same
+  // message.
   return { kind, ...read(fields, "request") } as SupervisorRequest;
 }

@@ -31,177 +31,307 @@ import type { StartedWith } from "../process/started-with.ts";
 import { MESSAGES, type MessageKind } from "./messages.ts";
 
 /**
- * What a member may ask of the supervisor: newline-delimited JSON over a Unix socket, `{ id, request }` one way,
- * `{ id, response }` or `{ event }` the other. The supervisor decides nothing.
+ * A request from a member to its supervisor. The protocol is newline-delimited JSON over a Unix socket. The
+ * member sends `{ id, request }`, and the supervisor sends `{ id, response }` or `{ event }`. The supervisor
+ * carries out requests, and makes no decisions for the cluster.
  */
 export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestIn<typeof MESSAGES, Kind>;
 
-/** For a parameter from which the compiler is to infer the kind. */
+/** A request type for function parameters, from which the compiler can infer the kind. */
 export type RequestOfKind<Kind extends MessageKind> = SupervisorRequest & { readonly kind: Kind };
 
-/** The messages of these lanes. */
+/** The kinds of the messages that run in the given lanes. */
 export type KindIn<Lanes extends Lane> = {
   [Kind in MessageKind]: (typeof MESSAGES)[Kind]["lane"] extends Lanes ? Kind : never;
 }[MessageKind];
 
-/** Whether the front has the handler of this request, and not the disk thread. */
+/** Checks whether the supervisor's main thread handles a request, rather than its disk thread. */
 export function isOfFront(request: SupervisorRequest): request is SupervisorRequest<KindIn<"front">> {
   return MESSAGES[request.kind].lane === "front";
 }
 
-/** The fields that a message's handler adds to the response. Undefined: none. */
+/** The fields that a message's handler adds to the response, or undefined if it adds none. */
 export type Answer<Kind extends MessageKind> = ReturnType<NonNullable<(typeof MESSAGES)[Kind]["answer"]>>;
 
-/** How a supervisor of any release refuses a kind of message that it does not know. Members recognize these very words. */
+/**
+ * Returns the message with which a supervisor of any release refuses an unknown kind of request. Members
+ * compare this exact text, so it must not change.
+ */
 export function unknownKindWords(kind: string): string {
   return `'${kind}' is not a request that this supervisor knows (is it older than the member?)`;
 }
 
-/** PostgreSQL itself kills its children five seconds into an immediate shutdown. */
+/** The deadline for an immediate shutdown. PostgreSQL itself kills its child processes after five seconds. */
 export const IMMEDIATE_DEADLINE_MS = 6_000;
 
-/** A message of the member that gets no answer: `{ health }`. Only to a supervisor that took a `share-health` from it. */
+/**
+ * A message from the member that gets no response. It is sent only to a supervisor that has accepted a
+ * `share-health` request from that member.
+ */
 export interface MemberNotice {
   readonly health: HealthNotice;
 }
 
-/** A supervisor outlives the member that started it: not every release sends the optional fields. */
+/**
+ * What the supervisor observes on its host. Every successful response contains this report in the field
+ * `look`. A supervisor outlives the member that started it, and may be of another release, so not every
+ * supervisor sends the optional fields.
+ */
 export interface SupervisorReport {
   readonly supervisor?: {
     readonly pid: number;
-    /** Version and commit of its binary. */
+    /** The version and the commit of the supervisor's executable. */
     readonly release: string;
-    /** Of the programs in use. Absent before 0.5.0, like the next. */
+    /**
+     * The directory of the PostgreSQL programs in use. Releases before 0.5.0 omit this field and
+     * `startedWith`.
+     */
     readonly binDirectory?: string;
     readonly startedWith?: StartedWith;
   };
-  /** It reads the `backup` of a clone. Absent in older releases, which ignore that field. */
+  /**
+   * Set if the supervisor supports the field `backup` of a clone request. Older releases omit this flag, and
+   * ignore that field.
+   */
   readonly clonesFromBackups?: true;
-  /** It reads `outside` of an upstream, and `admitsLink`. Absent in older releases, which ignore these fields. */
+  /**
+   * Set if the supervisor supports `outside` in an upstream, and `admitsLink`. Older releases omit this flag,
+   * and ignore those fields.
+   */
   readonly knowsSites?: true;
-  /** It reads `watches` of a look, and `whileAdvancing` of a stop. Absent in older releases, which ignore these fields. */
+  /**
+   * Set if the supervisor supports `watches` in a `look` request, and `whileAdvancing` in a stop. Older
+   * releases omit this flag, and ignore those fields.
+   */
   readonly tellsHeadway?: true;
-  /** Absent: not asked for, and no such stop is under way. */
+  /**
+   * The progress of PostgreSQL's long-running work. Absent unless it was requested with `watches`, or a stop
+   * with `whileAdvancing` is in progress.
+   */
   readonly headway?: Headway;
-  /** The settings name synchronous standbys. Absent: they do not, or an older release. */
+  /** Set if the settings in effect have `synchronous_standby_names`. Older releases never set this flag. */
   readonly hasRule?: true;
   readonly postgresVersion: string;
   readonly dataDirectory: DataDirectory;
   readonly postmaster: {
     readonly pid: number;
     readonly startedAtMs: number;
-    /** When it started, in clock ticks since boot: with the id it names one process for ever. */
+    /**
+     * When the postmaster started, in clock ticks since boot. Together with the pid, this identifies the
+     * process even if the pid is reused.
+     */
     readonly startTicks?: number | null;
     readonly state?: PostmasterState;
-    /** It was signalled to promote: if it is still in recovery, that is about to end. */
+    /**
+     * Whether the postmaster was signalled to promote. If it is still in recovery, that recovery is about to
+     * end.
+     */
     readonly isPromoted?: boolean;
-    /** Where it listens. Absent: it has made no Unix socket yet, or a release before 0.5.0. */
+    /**
+     * Where the postmaster listens. Absent if it has not created its Unix socket yet, and in releases before
+     * 0.5.0.
+     */
     readonly place?: ServerPlace;
-    /** Absent: it has its Unix socket, or has made none yet. */
+    /**
+     * Describes the loss of the postmaster's Unix socket. Absent if the socket exists, or has not been
+     * created yet.
+     */
     readonly lostSocket?: Refusal;
-    /** By its processes; null: it has none. Only with `isStarting`. Absent: not asked for, or an older release. */
+    /**
+     * The WAL receiver according to the process table, or null if there is none. Absent unless the request
+     * has `isStarting`, and in older releases.
+     */
     readonly walReceiver?: WalReceiver | null;
   } | null;
-  /** Where the oldest WAL begins that a running primary has, or a standby of a server outside. Absent: it is neither, or that is not known. */
+  /**
+   * The LSN at which the oldest WAL in `pg_wal` starts. Absent if PostgreSQL is not running, or if the LSN is
+   * not known.
+   */
   readonly walFromLsn?: Lsn;
-  /** Where the first WAL segment begins that this standby cannot replay from what it has. Absent: not asked for, or not known. */
+  /**
+   * The start of the first WAL segment that this standby cannot replay from its local files. Absent if it was
+   * not requested with `wantsWal`, or is not known.
+   */
   readonly walUntilLsn?: Lsn;
-  /** As in `MemberStatus`: of data without a server, or where it was asked for. */
+  /**
+   * The latest position at which the WAL can end, according to the WAL files. It is reported if PostgreSQL is
+   * not running, or if the request has `wantsReach`.
+   */
   readonly reach?: Reach;
+  /** When a supervisor has seen PostgreSQL running on this volume. */
   readonly presence?: Presence;
-  /** Absent: not asked for, or not known. */
+  /**
+   * The end of the last complete WAL record up to the request's `wholeUpTo`. Absent if it was not requested,
+   * or is not known.
+   */
   readonly wholeLsn?: Lsn;
-  /** Of a running standby, with `isStarting` and without `endFrom`. Absent: not known, or a release before 0.5.0. */
+  /**
+   * What a running standby's startup process is doing. It is reported for a request with `isStarting` and
+   * without `endFrom`. Absent if it is not known, and in releases before 0.5.0.
+   */
   readonly replay?: Replay;
-  /** The archive ends before the moment of this delayed standby, and is asked again. Absent: it is not so. */
+  /**
+   * Set if the archive ends before the time up to which this delayed standby should replay, so that the
+   * archive is polled again.
+   */
   readonly awaitsMoment?: true;
-  /** Where a running standby's recovery would end, by its WAL files. Absent: not asked for, not known yet, or such a release. */
+  /**
+   * Where a running standby's recovery would end, according to its WAL files. Absent if it was not requested
+   * with `endFrom`, if it is not known yet, and in releases before 0.5.0.
+   */
   readonly walEnd?: Position;
-  /** Absent: not asked for, the files show none, or a release before 0.6.0. */
+  /**
+   * Why a running standby will not replay all its WAL by itself. Absent if it was not requested with
+   * `standsAt`, if the WAL files show no obstacle, and in releases before 0.6.0.
+   */
   readonly obstacle?: ReplayObstacle;
-  /** How far this data had confirmed WAL when some of it was last found to be damaged. Absent: none was, or a release before 0.6.0. */
+  /**
+   * How far this standby had confirmed WAL when some of that WAL was last found to be damaged. Absent if no
+   * damage was found, and in releases before 0.6.0.
+   */
   readonly confirmedWal?: Position;
-  /** Of a running primary. Absent: nothing has vanished, or a release before 0.6.0. */
+  /**
+   * What has disappeared from the `pg_wal` of a running primary. Absent if nothing has, and in releases
+   * before 0.6.0.
+   */
   readonly vanishedWal?: VanishedWal;
-  /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */
+  /**
+   * Set on a standby whose WAL disk has no free space for another segment. Absent if there is space, or if
+   * that is not known.
+   */
   readonly lacksWalRoom?: true;
-  /** The data directory holds a `standby.signal`: its server starts, or runs, as a standby. */
+  /** Whether the data directory contains `standby.signal`, so that PostgreSQL starts or runs as a standby. */
   readonly hasStandbySignal?: boolean;
-  /** This host's own time of this look, in milliseconds since some moment of its boot: the same for every process on it. */
+  /**
+   * The time of this report on the host's clock, in milliseconds since some moment of the host's boot. That
+   * clock is the same for every process on the host.
+   */
   readonly stampMs?: number;
-  /** Under which lease PostgreSQL may reign, and for how long still; null: it needs none, or has none. */
+  /**
+   * The lease under which PostgreSQL may run as primary, and its remaining time. Null if PostgreSQL needs no
+   * lease, or has none.
+   */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
   readonly disks?: readonly DiskStatus[];
+  /** The supervisor's fencing state on disk, which includes its pledges. */
   readonly promises: FencingState;
   readonly work: WorkProgress | null;
-  /** The job that a new supervisor would lose, as a clause. Absent before 0.5.0. */
+  /**
+   * A clause that describes the job that would be lost if a new supervisor replaced this one. Releases before
+   * 0.5.0 omit the field.
+   */
   readonly busy?: string | null;
   /**
-   * Hash of the managed settings that the files on disk say; null: of none, not of all that was configured last, or ALTER SYSTEM or
-   * somebody's edit says otherwise.
+   * The hash of the managed settings in the configuration files on disk. Null if there are no such settings,
+   * if the files lack part of what was last configured, or if ALTER SYSTEM or a manual edit contradicts them.
    */
   readonly settingsHash: string | null;
-  /** Of the upstream in those settings. Null: there is none. Absent in releases before 0.6.0, which ignore `addresses`. */
+  /**
+   * The host and the IP addresses of the upstream in the managed settings, or null if there is no upstream.
+   * Releases before 0.6.0 omit this field, and ignore `addresses`.
+   */
   readonly dialled?: Pick<Upstream, "host" | "addresses"> | null;
-  /** Settings that ALTER SYSTEM had changed although they are managed: taken out since the supervisor started. */
+  /**
+   * The managed settings that ALTER SYSTEM had changed, and that the supervisor has reverted since it
+   * started.
+   */
   readonly takenOut?: readonly string[];
-  /** Files of guacamole's that somebody had changed: written anew since the supervisor started. */
+  /**
+   * The files of guacamole that somebody had edited, and that the supervisor has rewritten since it started.
+   */
   readonly rewritten?: readonly string[];
-  /** Why PostgreSQL did not start with the parameters that are wanted. Absent: it did, or has not tried. */
+  /**
+   * Why PostgreSQL failed to start with the desired parameters. Absent if it started, or if no start was
+   * attempted.
+   */
   readonly startProblem?: string;
-  /** As in `MemberStatus`. */
+  /**
+   * Why PostgreSQL rejects the data directory's `postgresql.conf`. Absent if it does not, and in older
+   * releases.
+   */
   readonly configProblem?: string;
-  /** As in `MemberStatus`. */
+  /** The parameters that ALTER SYSTEM has set. Absent in older releases. */
   readonly altered?: AlteredValues;
-  /** As in `MemberStatus`. */
+  /**
+   * How Debian's packaging could delete the data, with the remedy. Absent if it could not, and in older
+   * releases.
+   */
   readonly debiansReach?: OpenWay;
-  /** Why this directory can only be mended by a clone, or null. */
+  /** Why only a clone can repair this data directory, or null if no clone is needed. */
   readonly needsClone: string | null;
-  /** PostgreSQL's files name a list of revoked certificates. Absent in older releases. */
+  /** Whether PostgreSQL's configuration names a certificate revocation list. Absent in older releases. */
   readonly refusesRevoked?: boolean;
-  /** Absent in older releases. */
+  /** The operator's own certificates that PostgreSQL's files contain. Absent in older releases. */
   readonly ownTls?: OwnTlsInUse;
-  /** Which rules for connections are in force, and why not those that are wanted. Nulls: guacamole's defaults, and no problem. */
+  /**
+   * Which `pg_hba.conf` rules are in effect, and why the desired rules are not. A null `revision` means
+   * guacamole's default rules, and a null `problem` means that there is none.
+   */
   readonly access?: AccessStatus;
-  /** Break-glass grants, open and ended. Absent in older releases. */
+  /** The break-glass grants, both open and ended. Absent in older releases. */
   readonly breakGlass?: readonly GuardedStatus[];
-  /** The timeline history of `ancestorsOf`, oldest first (from `pg_wal/*.history`). */
+  /** The history of the timeline `ancestorsOf`, oldest first, as read from `pg_wal/*.history`. */
   readonly ancestors: readonly Ancestor[];
-  /** While PostgreSQL runs the newest timeline that has a history, else that of the control file. Null without data. */
+  /**
+   * While PostgreSQL is running, the newest timeline that has a history file. Otherwise, the timeline in the
+   * control file. Null if there is no data.
+   */
   readonly ancestorsOf: TimelineId | null;
-  /** Names the timeline `ancestorsOf`, unlike others of that number (`postgres/wal/timeline-mark.ts`). Absent: not known. */
+  /**
+   * A fingerprint that distinguishes the timeline `ancestorsOf` from other timelines with the same number
+   * (`postgres/wal/timeline-mark.ts`). Absent if it is not known.
+   */
   readonly timelineMark?: string;
-  /** As in `PrimaryStatus`. */
+  /**
+   * The LSN of the shutdown checkpoint from which the primary was last restarted in place. See
+   * `PrimaryStatus`.
+   */
   readonly restartedAtLsn?: Lsn;
-  /** The last lines PostgreSQL wrote before it ended by itself, or null. */
+  /** How PostgreSQL last exited by itself, or null if it has not. */
   readonly lastExit: {
     readonly code: number | null;
     readonly signal: string | null;
-    /** Empty since release 0.6.0: no member reads it. */
+    /**
+     * In older releases, the last lines of the log of PostgreSQL. The field is empty from release 0.6.0 on,
+     * because no member reads it.
+     */
     readonly logTail: string;
-    /** The line of it that says why. Absent: none does. */
+    /** The line of PostgreSQL's log that gives the reason for the exit. Absent if no line does. */
     readonly fatal?: string;
   } | null;
+  /** Whether replaced data is still retained next to the data directory. */
   readonly hasAside: boolean;
-  /** The data was restored to an earlier time, and is not the cluster's yet. Absent: it was not. */
+  /** Set if the data was restored to an earlier time, and the cluster has not adopted it yet. */
   readonly isRestored?: true;
-  /** Absent: nobody has put restored data here by hand, or an operator has decided about it. */
+  /**
+   * Describes restored data that somebody has put in place by hand. Absent if there is none, or if an
+   * operator has decided what to do with it.
+   */
   readonly foundRestore?: FoundRestore;
-  /** As in `MemberStatus`. */
+  /** The state of this host's part in a major upgrade. Absent if the host has no such part. */
   readonly upgrade?: UpgradeReport;
 }
 
-/** What is new in each report. It is all that a look with `since` is told while the rest is as it was then. */
+/**
+ * The fields that change in every report. A `look` request with `since` receives only these fields while the
+ * rest of the report is unchanged.
+ */
 export type MovingReport = Pick<SupervisorReport, "stampMs" | "lease" | "disks" | "presence">;
 
-/** What the process that replays WAL is doing. It tells when to read the files, and never how much WAL there is. */
+/**
+ * What the startup process, which replays WAL, is doing. This only indicates when to read the WAL files, and
+ * never how much WAL there is.
+ */
 export interface Replay {
-  /** Where the segment begins that it has open. Null: it has none. */
+  /** The start of the WAL segment that the startup process has open, or null if it has none open. */
   readonly segmentLsn: Lsn | null;
   readonly isAsleep: boolean;
-  /** It sleeps, and has no further segment to read. */
+  /** Whether the startup process is sleeping, and has no further segment to read. */
   readonly isWaiting: boolean;
-  /** It has a delay or a recovery target, so a promotion may leave WAL out. */
+  /**
+   * Whether the standby has a replay delay or a recovery target, so that a promotion may leave WAL
+   * unreplayed.
+   */
   readonly isLate: boolean;
 }
 
@@ -214,11 +344,11 @@ export type DataDirectory =
       readonly systemIdentifier: string;
       readonly timeline: TimelineId;
       readonly checkpointLsn: Lsn;
-      /** `pg_controldata`'s "Database cluster state". */
+      /** The "Database cluster state" that `pg_controldata` shows. */
       readonly state: string;
-      /** As in `ControlData`. */
+      /** The position that recovery must reach before the data is consistent. See `ControlData`. */
       readonly consistentAt?: Position | null;
-      /** As in `ControlData`. Absent in older releases. */
+      /** The minimum parameter values for a standby with this data. Absent in older releases. */
       readonly limits?: StandbyLimits;
     };
 
@@ -233,7 +363,10 @@ export type SupervisorErrorCode =
   | "not-running"
   | "program-failed"
   | "unavailable"
-  /** The supervisor is of an older release. The member finds that out: no line has this code. */
+  /**
+   * The supervisor is of an older release, and does not know the request. The member's client assigns this
+   * code, which is never sent over the socket.
+   */
   | "unsupported";
 
 /** The response to a request that was carried out. */
@@ -245,34 +378,46 @@ export interface Refused {
   readonly ok: false;
   readonly code: SupervisorErrorCode;
   readonly message: string;
-  /** Of a look that waits for one of these disks. Absent otherwise, and before 0.5.0. */
+  /**
+   * The status of the disks, if a `look` request is refused because it waits for one of them. Absent
+   * otherwise, and in releases before 0.5.0.
+   */
   readonly disks?: readonly DiskStatus[];
 }
 
 export type SupervisorResponse<Kind extends MessageKind = MessageKind> = Answered<Kind> | Refused;
 
-/** Pushed to every connected member. */
+/** An event that the supervisor pushes to every connected member. */
 export type SupervisorEvent =
-  /** The postmaster ended, for any reason. Sent within milliseconds. While a disk hangs it takes a second or two, and has no code and no signal. */
+  /**
+   * The postmaster has exited, for any reason. The event is sent within milliseconds. While a disk hangs, it
+   * takes a second or two, and has no exit code and no signal.
+   */
   | {
       readonly kind: "postmaster-exited";
       readonly code: number | null;
       readonly signal: string | null;
-      /** It had not looked at its data yet: its configuration or its host ended it. */
+      /**
+       * Set if the postmaster had not accessed its data yet, so its configuration or its host caused the
+       * exit.
+       */
       readonly isBeforeData?: true;
     }
   | { readonly kind: "postmaster-started"; readonly pid: number }
-  /** As `hasSentAll` in `Headway`. */
+  /**
+   * During a clean stop, the shutdown checkpoint is written and the WAL senders of all members have exited.
+   * See `hasSentAll` in `Headway`.
+   */
   | { readonly kind: "sent-all" }
-  /** A lease is over, and nothing of PostgreSQL runs that reigned under it. */
+  /** A lease has expired, and no PostgreSQL process that ran under it remains. */
   | { readonly kind: "lease-ended"; readonly epoch: Epoch }
-  /** The orderly end of this host is under way, or over. Sent each second. */
+  /** The orderly shutdown of this host is in progress, or complete. The event is sent every second. */
   | { readonly kind: "ending" }
-  /** A disk has become full, or refuses writes, or does so no more. */
+  /** A disk has become full or refuses writes, or has recovered from either. */
   | { readonly kind: "disks" }
-  /** A step of a major upgrade has ended. */
+  /** A step of a major upgrade has finished. */
   | { readonly kind: "upgrade-stepped" }
-  /** Of PostgreSQL's configuration. */
+  /** Somebody has changed PostgreSQL's configuration by hand. */
   | ({ readonly kind: "changed-by-hand" } & ConfigDrift)
-  /** At most some times a second during clone and rewind. */
+  /** The progress of a clone or a rewind. The event is sent at most a few times a second. */
   | { readonly kind: "progress"; readonly work: WorkProgress };

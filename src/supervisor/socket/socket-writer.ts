@@ -1,9 +1,12 @@
-/** A message as it travels. */
+/** Encodes a message as it is sent over the socket: one line of JSON. */
 export function lineOf(message: unknown): Uint8Array {
   return Buffer.from(`${JSON.stringify(message)}\n`);
 }
 
-/** Writes complete lines to a socket whose buffer may be full. The rest is sent on `drain`. */
+/**
+ * Writes complete lines to a socket whose buffer may be full. Whatever does not fit is sent on the socket's
+ * `drain` event.
+ */
 export class SocketWriter {
   #pending: Uint8Array[] = [];
 

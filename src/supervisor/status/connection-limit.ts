@@ -1,35 +1,49 @@
 /**
- * Limits the connections to ports that anybody can reach. The runtime accepts as many as there are file descriptors, and without a free one
- * this process could open no file and reach no PostgreSQL.
+ * Limits the connections to ports that any client can reach. The runtime accepts as many connections as there
+ * are file descriptors, and without a free descriptor this process could open no file and reach no
+ * PostgreSQL.
  *
- * Over the limit, clients with the most connections lose some of theirs. So a load balancer is answered while somebody else opens thousands.
+ * Over the limit, the clients with the most connections lose some of them. So a load balancer still gets
+ * answers while another client opens thousands of connections.
  */
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
 import { endConnection, hostUptimeMs, type TcpConnection, tcpConnection } from "../process/libc.ts";
 
 export interface AcceptedConnection extends Pick<TcpConnection, "client"> {
+  /** The connection's file descriptor. */
   readonly file: number;
 }
 
 export interface ConnectionLimitOptions {
-  /** The ports that count. */
+  /** Returns the ports whose connections are limited. */
   readonly ports: () => readonly number[];
   readonly log: Log;
-  /** Absent: `CONNECTIONS_MAX`, and half of this process's file descriptors at most. */
+  /**
+   * If absent, the limit is `CONNECTIONS_MAX`, or half of this process's file descriptors if that is less.
+   */
   readonly connectionsMax?: number;
-  /** Its owner calls `look` often enough whenever connections can come, so it sets no timer. */
+  /**
+   * If set, no timer is used, because the owner triggers the checks often enough whenever connections can
+   * arrive.
+   */
   readonly isDriven?: true;
 }
 
-/** Far above what load balancers, monitoring and people need together. */
+/** The default limit, which is far above what load balancers, monitoring and people need together. */
 const CONNECTIONS_MAX = 4_096;
 const LOOK_MS = 100;
-/** While there is no crowd, one would have to open more connections than this in a millisecond to take all descriptors between two looks. */
+/**
+ * Sets the check interval while there are few connections. A client would have to open more than this number
+ * of connections per millisecond to use up all descriptors between two checks.
+ */
 const CONNECTIONS_PER_MS = 32;
-/** Longer than a member's calm pace, so its looks leave the timer nothing to do. */
+/**
+ * The longest check interval. It is longer than a member's idle interval, so the checks at the member's
+ * probes keep the timer from firing.
+ */
 const CALM_MS_MAX = 2_500;
-/** The log names a crowd this often. */
+/** Closed connections are logged at most once in this interval. */
 const TELL_MS = 60_000;
 
 export class ConnectionLimit {
@@ -58,13 +72,17 @@ export class ConnectionLimit {
     if (this.#options.isDriven !== true) this.#timer = setTimeout(() => this.look(), delayMs).unref();
   }
 
-  /** Call it when the thread is awake anyway: that puts the timer off. */
+  /**
+   * Closes the connections over the limit. Call this method when the thread is awake anyway, because each
+   * call postpones the timer.
+   */
   look(): void {
     if (this.#isStopped) return;
     const next = nextDescriptor() ?? this.#descriptorsMax;
     const calmMs = Math.min(CALM_MS_MAX, this.#descriptorsMax / CONNECTIONS_PER_MS);
     this.#lookIn(next < this.#connectionsMax / 2 ? Math.max(LOOK_MS, calmMs) : LOOK_MS);
-    // A new descriptor gets the lowest free number. So there cannot be more connections than that, but for those that a crowd left behind.
+    // A new descriptor gets the lowest free number. So there cannot be more connections than that number,
+    // except for connections that remain from an earlier flood.
     if (next > this.#connectionsMax) this.#endSurplus();
     if (this.#ended === 0 || hostUptimeMs() - this.#toldAtMs < TELL_MS) return;
     this.#options.log.warn("connections.ended", {
@@ -76,7 +94,10 @@ export class ConnectionLimit {
     this.#toldAtMs = hostUptimeMs();
   }
 
-  /** Their list needs a descriptor itself. Without one, every number is in use. */
+  /**
+   * Lists the open descriptors. Listing them needs a descriptor itself, so if that fails, every number is in
+   * use.
+   */
   #descriptors(): Iterable<number> {
     try {
       return readdirSync("/proc/self/fd").map(Number);
@@ -98,7 +119,7 @@ export class ConnectionLimit {
   }
 }
 
-/** The connections to end so that `most` are left: clients that have few keep them all. */
+/** Chooses the connections to close so that `most` remain. Clients with few connections keep all of them. */
 export function chooseSurplus(
   accepted: readonly AcceptedConnection[],
   most: number,
@@ -115,14 +136,14 @@ export function chooseSurplus(
   });
 }
 
-/** The number that a file would get which is opened now. Null: there is none left. */
+/** Returns the number that the next file descriptor would get, or null if none is free. */
 function nextDescriptor(): number | null {
   try {
     const file = openSync("/", "r");
     closeSync(file);
     return file;
   } catch (error) {
-    // What else may be wrong, on the whole host perhaps, is not the clients' doing.
+    // Any other error may concern the entire host, and is not caused by the clients.
     return error instanceof Error && "code" in error && error.code === "EMFILE" ? null : 0;
   }
 }

@@ -1,3 +1,9 @@
+/**
+ * Tests whether the disk of one directory still accepts writes, by writing and syncing a small file.
+ *
+ * A quick test overwrites one sector of the existing file. A thorough test also checks that the directory may
+ * be written to, creates the file, and allocates space, which reveals a full disk or an exhausted quota.
+ */
 import { access, appendFile, chmod, stat, statfs, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
@@ -9,32 +15,54 @@ import { FirstSector } from "./sector.ts";
 export interface ProbedPlace {
   readonly place: DiskStatus["place"];
   readonly directory: string;
-  /** Called before the file is made: nothing is written into a foreign directory, or into one that must look empty. */
+  /**
+   * Returns whether the directory may be tested. It is called before the test file is created, because
+   * nothing may be written into a directory that is not guacamole's, or that must appear empty.
+   */
   readonly isWanted: () => Promise<boolean>;
-  /** The disk has become full, or refuses writes, or does so no more. */
+  /** Called when the disk becomes full or starts to refuse writes, and when it recovers. */
   readonly onChange?: () => void;
 }
 
-/** The test file. Its name begins like PostgreSQL's own temporary files, which base backups and pg_rewind skip. */
+/**
+ * The test file. Its name begins like PostgreSQL's own temporary files, which base backups and pg_rewind
+ * skip.
+ */
 export const PROBE_FILE = "pgsql_tmp.guacamole-probe";
 
 const PROBE_TEXT = "guacamole probes this disk\n";
-/** A whole block: cutting one in two would write it. */
+/**
+ * The size of the test file. It is a complete block, because truncating the file in the middle of a block
+ * would write that block.
+ */
 const FILE_BYTES = 4_096;
-/** More than one block, but little: a disk without room for this is full. */
+/**
+ * The data that a thorough test appends when space is short. It is more than one block, but so little that a
+ * disk without space for it is full.
+ */
 const ROOM = Buffer.alloc(32 * 1024, PROBE_TEXT);
-/** Where there seems to be room, one of PostgreSQL's pages is enough to meet a quota. */
+/**
+ * The data that a thorough test appends when there seems to be enough space. One PostgreSQL page is enough to
+ * hit a quota.
+ */
 const PAGE = ROOM.subarray(0, 8 * 1024);
-/** With less than this, a file system may refuse what it seems to have room for. */
+/** With less free space than this, a file system may refuse a write that seems to fit. */
 const LITTLE_BYTES = 16 * 1024 * 1024;
-/** How often space is allocated without a doubt. Only a user's quota needs that: no other limit is hidden from `statfs`. */
+/**
+ * The interval of thorough tests while nothing is in doubt. Only a user's quota needs them, because `statfs`
+ * shows every other limit.
+ */
 const THOROUGH_MS = 20_000;
-/** A test that began with the look that tells of it says nothing yet. */
+/**
+ * A test is reported as pending only after this time, because the request that reads the status may itself
+ * have started the test.
+ */
 const PENDING_MS_MIN = 100;
 const NO_ROOM: ReadonlySet<unknown> = new Set(["ENOSPC", "EDQUOT"]);
+/** The errors for a path that is missing, or that this process may not access. */
 const NOT_OURS: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES", "EPERM"]);
 
-/** Whether the file exists. @throws {Error} if the disk does not even answer that. */
+/** Checks whether a file exists and is accessible. @throws {Error} if the disk cannot even answer that. */
 export async function exists(path: string): Promise<boolean> {
   try {
     await access(path);
@@ -46,8 +74,8 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /**
- * Overwrites and syncs one sector again and again, and measures the duration. Everything is asynchronous, one test at a time: a disk that
- * hangs delays only its own test.
+ * Overwrites and syncs one sector again and again, and measures the duration. All calls are asynchronous, and
+ * only one test runs at a time. So a disk that hangs delays only its own test.
  */
 export class DiskProbe {
   readonly #place: ProbedPlace;
@@ -58,15 +86,21 @@ export class DiskProbe {
   #under: Promise<void> = Promise.resolve();
   #lastSyncMs: number | null = null;
   #room: Pick<DiskStatus, "freeBytes" | "totalBytes"> | null = null;
-  /** A directory with a quota of its own has another size than its device. Null: it is not tested. */
+  /**
+   * Identifies the disk by its device and its size, because a directory with a separate quota has another
+   * size than its device. Null if the directory is not tested.
+   */
   #device: string | null = null;
   #isFull = false;
-  /** Since when every write fails, for another reason than a full disk. */
+  /** Since when every write has failed, for another reason than a full disk. */
   #refusedSinceMs: number | null = null;
   #thoroughAtMs = Number.NEGATIVE_INFINITY;
   #hasFile = false;
 
-  /** @param before if one of these tests the same device, its results count for this place, too. */
+  /**
+   * @param before the probes whose results may be shared. If one of them tests the same device, its results
+   * are reported for this directory too.
+   */
   constructor(place: ProbedPlace, clock: Clock, before: readonly DiskProbe[] = []) {
     this.#place = place;
     this.#clock = clock;
@@ -74,7 +108,7 @@ export class DiskProbe {
     this.#sector = new FirstSector(join(place.directory, PROBE_FILE));
   }
 
-  /** Null: there is nothing to test, or no result yet. */
+  /** The result of the tests. Null if there is nothing to test, or no result yet. */
   get status(): DiskStatus | null {
     const { place } = this.#place;
     const shared = this.#twin?.status;
@@ -94,12 +128,12 @@ export class DiskProbe {
     };
   }
 
-  /** The next test looks at the directory anew, and allocates space. */
+  /** Makes the next test a thorough one, which inspects the directory anew and allocates space. */
   doubt(): void {
     this.#thoroughAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Starts a test, unless one runs. */
+  /** Starts a test, unless one is running. */
   begin(): void {
     if (this.#startedAtMs !== null) return;
     this.#startedAtMs = this.#clock.nowMs();
@@ -110,7 +144,7 @@ export class DiskProbe {
     });
   }
 
-  /** Resolves when no test runs. On a disk that hangs that may be never. */
+  /** Resolves when no test is running. On a disk that hangs, it may never resolve. */
   idle(): Promise<void> {
     return this.#under;
   }
@@ -134,7 +168,7 @@ export class DiskProbe {
       this.#lastSyncMs = Math.round(this.#clock.nowMs() - startedAtMs);
     } catch (error) {
       const code = error instanceof Error && "code" in error ? error.code : null;
-      // The directory was renamed or removed, or is not writable: then there is no result.
+      // If the directory was renamed or removed, or is not writable, there is no result.
       if (NOT_OURS.has(code)) this.#forget();
       else if (NO_ROOM.has(code)) this.#isFull = true;
       else this.#refusedSinceMs ??= startedAtMs;
@@ -142,7 +176,11 @@ export class DiskProbe {
     }
   }
 
-  /** It makes no file, so it writes into no other directory that has taken this one's place. @returns false on any doubt. */
+  /**
+   * Overwrites the existing test file. It creates no file, so it cannot write into another directory that has
+   * replaced the tested one.
+   * @returns false if a thorough test is needed.
+   */
   async #probeQuickly(): Promise<boolean> {
     const results = await Promise.allSettled([this.#sector.overwrite(PROBE_TEXT), this.#measure()]);
     this.#hasFile = results.every(({ status }) => status === "fulfilled");
@@ -158,9 +196,11 @@ export class DiskProbe {
     this.#device = `${found.dev} ${totalBytes}`;
     if (this.#twin !== undefined) return;
     const mode = fileModeIn(found);
-    // Not synced: a file system reserves the space at once, and need not write what is gone again so soon.
+    // The appended data is not synced. A file system reserves the space at once, and need not write data that
+    // is truncated again so soon.
     await appendFile(path, this.#hasLittleRoom || this.#isFull ? ROOM : PAGE, { mode }).finally(() =>
-      // After a failure the file may be missing, and that failure is the one to tell.
+      // After a failed append the file may be missing. An error of the truncation is ignored, so that the
+      // append's error is reported.
       Promise.allSettled([truncate(path, FILE_BYTES)]),
     );
     if (mode !== 0o600) await chmod(path, mode);
@@ -168,7 +208,7 @@ export class DiskProbe {
     this.#hasFile = true;
   }
 
-  /** @returns the size of the disk. */
+  /** Records the disk's free and total space. @returns the total size in bytes. */
   async #measure(): Promise<number> {
     const { bavail, blocks, bsize } = await statfs(this.#place.directory);
     this.#room = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };

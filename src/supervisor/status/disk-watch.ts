@@ -7,10 +7,13 @@ import { Chore } from "../process/chore.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DiskProbe, exists, PROBE_FILE, type ProbedPlace } from "./disk-probe.ts";
 
-/** However often the member looks. */
+/** The disks are tested at most about this often, however often the member asks for a report. */
 const INTERVAL_MS_MIN = 1_000;
 
-/** Tests the disks that PostgreSQL and its supervisor depend on, each separately. The state directory counts with a device that is tested anyway. */
+/**
+ * Tests the disks that PostgreSQL and its supervisor depend on, each separately. If the state directory is on
+ * a device that is tested anyway, it shares that result.
+ */
 export class DiskWatch {
   readonly #places: readonly ProbedPlace[];
   readonly #probes: DiskProbe[] = [];
@@ -18,12 +21,13 @@ export class DiskWatch {
   readonly #chore: Chore;
   #hasServer = false;
 
-  /** @param onChange as in `ProbedPlace`. */
+  /** @param onChange is called when a disk becomes full or starts to refuse writes, and when it recovers. */
   constructor(paths: StatePaths, clock: Clock, onChange: () => void = () => undefined) {
     this.#clock = clock;
     this.#places = placesOf(paths);
     for (const place of this.#places) {
-      // WAL elsewhere may have a quota of its own that is as large as the data's, and fills by itself.
+      // A separate WAL directory never shares the data directory's result. It may have a separate quota of
+      // the same size, which fills independently.
       const before = place.place === "state" ? [...this.#probes] : [];
       this.#probes.push(new DiskProbe({ ...place, onChange }, clock, before));
     }
@@ -38,23 +42,26 @@ export class DiskWatch {
     this.#chore.start();
   }
 
-  /** The member looks this often at rest. */
+  /** Sets the test interval to the interval at which an idle member asks for a report. */
   pace(calmMs: number): void {
     this.#chore.everyMs = Math.max(INTERVAL_MS_MIN, calmMs);
   }
 
-  /** As in `Chore`. */
+  /** Starts the tests if they are due. Call it when the thread is awake anyway (see `Chore`). */
   offer(): void {
     this.#chore.offer();
   }
 
-  /** A server may have ended for want of room, and without one the directories come and go. */
+  /**
+   * Records that PostgreSQL has started or exited, and makes the next tests thorough. A server may have
+   * exited for lack of disk space, and while no server runs, its directories may be created or removed.
+   */
   noteServer(isRunning: boolean): void {
     this.#hasServer = isRunning;
     for (const probe of this.#probes) probe.doubt();
   }
 
-  /** Ends the tests and removes their files. It waits for a hanging disk at most `deadlineMs`. */
+  /** Stops the tests and removes their files. It waits at most `deadlineMs` for a disk that hangs. */
   async stop(deadlineMs: number): Promise<void> {
     this.#chore.stop();
     const idle = Promise.all(this.#probes.map((probe) => probe.idle()));
@@ -72,7 +79,10 @@ export class DiskWatch {
   }
 }
 
-/** `pg_wal` is tested separately only if it is on another disk, or may be. */
+/**
+ * Lists the directories to test. `pg_wal` is tested separately only if it is on another disk, or is a
+ * symbolic link.
+ */
 function placesOf({ dataDirectory, stateDirectory }: StatePaths): readonly ProbedPlace[] {
   const walDirectory = join(dataDirectory, "pg_wal");
   const isOurs = (): Promise<boolean> => exists(join(dataDirectory, MARKER));

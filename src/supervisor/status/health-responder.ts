@@ -1,10 +1,17 @@
 /**
- * Answers load balancers where the member does not: PostgreSQL and this process outlive it, and no restart, upgrade, crash or freeze of the
- * member takes a healthy server out of a load balancer.
+ * Answers the health checks of load balancers while the member does not. PostgreSQL and the supervisor
+ * outlive the member, so no restart, upgrade, crash or freeze of the member removes a healthy server from a
+ * load balancer.
  *
- * Both listen on the same ports, the member first: it gets the connections as long as it is heard. When it ends, the kernel gives them to
- * whoever is left, so no moment is without an answer. The next member comes second, and gets none until it says that it knows enough to
- * answer: this one listens anew then, and is the second again.
+ * Both processes listen on the same ports (`SO_REUSEPORT`), and the kernel is told which listener gets the
+ * connections:
+ *
+ * 1. The member is the first listener, and gets the connections as long as its messages arrive at the
+ *    supervisor. If they stop, the supervisor directs the connections to itself.
+ * 2. When the member exits, the kernel gives the connections to the remaining listener, so there is no moment
+ *    without an answer.
+ * 3. The next member process is the second listener, and gets no connections until it reports that it knows
+ *    enough to answer. The supervisor then reopens its ports, and so is the second listener again.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -20,7 +27,7 @@ import { type KnownAlone, viewAlone } from "./view-alone.ts";
 interface SharedPortOptions {
   readonly hostname: string;
   readonly port: number;
-  /** Null: without TLS. */
+  /** Null for a port without TLS. */
   readonly certificates: readonly PortCertificate[] | null;
   readonly answer: (request: Request) => Response | Promise<Response>;
 }
@@ -29,31 +36,47 @@ interface SharedPort {
   close(): void;
 }
 
-/** Who gets the connections to a port that two processes listen on: whoever came first, or second. One that is alone gets all. */
+/**
+ * Which of two processes that listen on the same port gets the connections: the one that started listening
+ * first, or the second. A sole listener gets all connections.
+ */
 type Listener = "first" | "second";
 
 export interface HealthResponderOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** `server`: the PostgreSQL that the member saw last. `wantsExisting`: it is not taken over yet. */
+  /**
+   * Collects what the supervisor knows without the member. `server` identifies the PostgreSQL that the member
+   * saw last. `wantsExisting` is true if that server is not adopted yet.
+   */
   readonly known: (server: string | null, wantsExisting: boolean) => Promise<Omit<KnownAlone, "silentMs">>;
-  /** Names the PostgreSQL that runs; null: none does. */
+  /** Returns an identifier of the running PostgreSQL, or null if none runs. */
   readonly server: () => string | null;
 }
 
-/** While the member is gone or silent. */
+/** The interval of the timer while the member is gone or unresponsive. */
 const TICK_MS = 100;
-/** A member that speaks is heard again within this time beyond its pace, so nothing wakes this process in between. */
+/**
+ * A working member sends its next message within its idle interval plus this time. The timer is set to that
+ * sum, so it does not wake this process in between.
+ */
 const FIRST_TICK_MS = 300;
-/** Beyond its pace. The most impatient load balancers give a server up after three checks of half a second: the third is to be answered. */
+/**
+ * A member is taken as unresponsive after its idle interval plus this time. The fastest load balancers drop a
+ * server after three checks of half a second each, and the third check must be answered.
+ */
 const SILENCE_MS = 700;
-/** A tick is so late because this process stood still itself: what the member said meanwhile has not been read yet. */
+/**
+ * If the timer fires this late, this process was itself paused, and has not yet read what the member sent
+ * meanwhile.
+ */
 const OWN_PAUSE_MS = 300;
 
+/** The member's latest health notice. */
 interface Told {
-  /** Parsed only for an answer: few notices are ever needed. */
+  /** Parses the notice. That is done only to answer a request, because few notices are ever needed. */
   readonly read: () => HealthNotice;
-  /** The PostgreSQL that ran then. */
+  /** Identifies the PostgreSQL that ran when the notice arrived. */
   readonly server: string | null;
 }
 
@@ -61,11 +84,14 @@ export class HealthResponder {
   readonly #options: HealthResponderOptions;
   #place: HealthPlace | null = null;
   #ports: readonly SharedPort[] = [];
-  /** The connection over which the member speaks; null: it is gone. */
+  /** The ID of the member's connection to the supervisor. Null if the member is gone. */
   #line: number | null = null;
   #told: Told | null = null;
   #heardAtMs = 0;
-  /** How often the member looks. 0: its looks do not count, and it sends notices several times a second. */
+  /**
+   * The interval of an idle member's `look` requests. Zero if those requests are not taken as evidence of
+   * life. The member then sends notices several times a second.
+   */
   #calmMs = 0;
   #tickAtMs = 0;
   readonly #next = new NextRelease();
@@ -83,13 +109,16 @@ export class HealthResponder {
     });
   }
 
-  /** Where this process listens now. */
+  /** The ports on which this process listens at present. */
   get sharedPorts(): readonly number[] {
     if (this.#ports.length === 0) return [];
     return [this.#place?.secure, this.#place?.plain].flatMap((each) => (each == null ? [] : [each.port]));
   }
 
-  /** The member listens there, and answers from now on. */
+  /**
+   * Reopens the ports as the second listener, so that the member, which listens on them too, answers from now
+   * on. With null, the ports are only closed.
+   */
   share(place: HealthPlace | null, line: number, calmMs = 0): void {
     this.#close();
     this.#calmMs = calmMs;
@@ -106,7 +135,7 @@ export class HealthResponder {
     this.#noteLife();
   }
 
-  /** A look has come on this connection. */
+  /** Records that a `look` request has arrived on a connection, which shows that the member is alive. */
   hearLook(line: number | null): void {
     if (line !== null && line === this.#line && this.#calmMs > 0) this.#noteLife();
   }
@@ -118,7 +147,7 @@ export class HealthResponder {
     if (this.#place !== null) void this.#next.look(this.#place.program);
   }
 
-  /** A connection ended. */
+  /** Handles a closed connection. If it was the member's, the supervisor answers from now on. */
   left(line: number): void {
     if (line !== this.#line) return;
     this.#line = null;
@@ -165,7 +194,11 @@ export class HealthResponder {
     this.#place = null;
   }
 
-  /** A member that is there and says nothing gets no connection. Without one, whoever comes next has to ask for them. */
+  /**
+   * Directs the connections to the supervisor while the member is connected but unresponsive, and otherwise
+   * to the first listener. Without a member the supervisor is the first listener, so the next member has to
+   * ask for the connections.
+   */
   #steer(): void {
     const isSilent =
       this.#line !== null && this.#options.clock.nowMs() - this.#heardAtMs > this.#calmMs + SILENCE_MS;
@@ -190,7 +223,8 @@ export class HealthResponder {
       this.#problem = null;
     } catch (error) {
       for (const port of opened) port.close();
-      // A member that runs as another system user shares no port with us: it is tried again once that is gone.
+      // A member that runs as another system user cannot share a port with the supervisor. Listening is tried
+      // again once that member is gone.
       const problem = messageOf(error);
       if (problem !== this.#problem) this.#options.log.info("supervisor.health.not-shared", { problem });
       this.#problem = problem;
@@ -203,7 +237,7 @@ export class HealthResponder {
   }
 
   async #answer(request: Request): Promise<Response> {
-    // Of a request without a host, as HAProxy sends it, the runtime gives the path alone.
+    // For a request without a `Host` header, as HAProxy sends it, the runtime gives only the path as the URL.
     const { pathname, searchParams } = new URL(request.url, "http://localhost");
     const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
     if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method)) return memberIsAway();
@@ -225,14 +259,14 @@ export class HealthResponder {
       if (request.method !== "GET") return new Response(null, { status, headers });
       return Response.json({ ...told?.body, reason: verdict.reason }, { status, headers });
     } catch (error) {
-      // A member of another release told it otherwise.
+      // A member of another release has sent a notice in another format.
       this.#options.log.warn("supervisor.health.not-understood", { error: String(error) });
       return memberIsAway();
     }
   }
 }
 
-/** As the member itself says it while it starts. */
+/** Returns the same 503 response that the member gives while it starts. */
 function memberIsAway(): Response {
   const problem = {
     type: "urn:guacamole:problem:starting",
@@ -247,9 +281,9 @@ function memberIsAway(): Response {
 }
 
 /**
- * Listens on a port beside another process of the same system user (`SO_REUSEPORT`).
+ * Listens on a port together with another process of the same system user (`SO_REUSEPORT`).
  *
- * @throws where another user's process is there, or one that does not share.
+ * @throws if the port is held by another user's process, or by a process that does not share it.
  */
 function openSharedPort({ hostname, port, certificates, answer }: SharedPortOptions): SharedPort {
   const server = Bun.serve({
@@ -263,7 +297,7 @@ function openSharedPort({ hostname, port, certificates, answer }: SharedPortOpti
   return { close: () => void server.stop(false) };
 }
 
-/** For every port that this process shares. */
+/** Chooses the listener that gets the connections, for every port that this process shares. */
 function giveConnectionsTo(listener: Listener): void {
   steerConnections(listener === "first" ? 0 : 1);
 }

@@ -1,4 +1,7 @@
-/** The look at rest: it reads no file while the last report holds, and sends only what is new. */
+/**
+ * Answers an idle member's `look` request cheaply. No file is read while the cached report is valid, and only
+ * the fields that have changed are sent.
+ */
 import { join } from "node:path";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
@@ -10,7 +13,10 @@ import type { Answered, MovingReport, SupervisorReport } from "../socket/protoco
 import type { SupervisorOptions } from "../supervisor-options.ts";
 import type { KeptReport } from "./kept-report.ts";
 
-/** These come at rest, and change nothing in a report but what is new in each. */
+/**
+ * The requests that also arrive on an idle host, and do not invalidate the cached report. They affect only
+ * the fields that every answer carries anew.
+ */
 export const QUIET_KINDS: ReadonlySet<MessageKind> = new Set([
   "extend-lease",
   "keep-pooler",
@@ -20,18 +26,21 @@ export const QUIET_KINDS: ReadonlySet<MessageKind> = new Set([
 
 export interface Looking extends Pick<SupervisorOptions, "hostTime" | "front"> {
   readonly kept: KeptReport;
-  /** Makes a report from the files. */
+  /** Creates a report from the files. */
   readonly look: (isCalm: boolean) => Promise<SupervisorReport>;
 }
 
-/** Answers a look with `since`. The revision of a report is its stamp. */
+/**
+ * Answers a `look` request that has `since`, the revision of the report that the member already has. A
+ * report's revision is its `stampMs`.
+ */
 export async function lookSince(
   parts: AnsweringParts,
   looking: Looking,
   since: number,
 ): Promise<Answered<"look">> {
   const { kept, hostTime, front } = looking;
-  // First: all that the report says is at least as new as its stamp.
+  // The time is read first, so that everything in the report is at least as new as its stamp.
   const [nowMs, stampMs] = [parts.clock.nowMs(), hostTime.nowMs()];
   const found = kept.find(reportSigns(parts, front.disks()), nowMs);
   if (found?.stampMs === undefined) {
@@ -43,18 +52,22 @@ export async function lookSince(
   const { current: presence } = parts.watch.presence;
   const moving: MovingReport = { stampMs, lease: parts.leases.held, ...(presence && { presence }) };
   if (since !== found.stampMs) return { ok: true, look: { ...found, ...moving }, revision: found.stampMs };
-  // The front adds the disks, and the client the rest.
+  // The supervisor's main thread adds the disks, and the client adds the unchanged fields from its last
+  // report.
   return { ok: true, look: moving as SupervisorReport, isUnchanged: true };
 }
 
-/** The largest WAL segment: with more room than this, no report says that it lacks any. */
+/**
+ * The size of the largest possible WAL segment. With more free space than this, no report has `lacksWalRoom`.
+ */
 const ROOM_BYTES_MIN = 2 ** 30;
 
 /**
- * What shows cheaply that a report is outdated, for `KeptReport`. The data directory changes with each of its entries, as at a promotion or
- * by ALTER SYSTEM, and `pg_wal` with each history file and each segment that is removed.
+ * Collects the cheap indicators that show `KeptReport` when a report is outdated. The data directory's
+ * timestamp changes with each of its entries, as at a promotion or by ALTER SYSTEM. The timestamp of `pg_wal`
+ * changes with each history file and with each segment that is removed.
  *
- * @returns null unless a server runs, and nothing else goes on.
+ * @returns null unless a server runs and nothing else is going on.
  */
 function reportSigns(parts: AnsweringParts, disks: readonly DiskStatus[]): readonly unknown[] | null {
   const { postmaster, paths, task, jobs, data, configuration, upgrading, restoring, breakGlass } = parts;

@@ -2,10 +2,11 @@ import { systemUser } from "../../system/system-user.ts";
 import { createAs } from "../process/libc.ts";
 
 /**
- * How a member has to open the ports that it shares with its supervisor: the kernel lets only sockets of one system user share one, and a
- * member may run as root.
+ * Returns the wrapper in which a member must open the ports that it shares with its supervisor. The kernel
+ * lets only sockets of the same system user share a port. So a member that runs as root creates its sockets
+ * as the supervisor's user.
  *
- * @param user that the supervisor runs as.
+ * @param user the system user that the supervisor runs as.
  */
 export function openingFor(user: string): <Made>(open: () => Made) => Made {
   if (process.getuid?.() !== 0) return (open) => open();
@@ -13,7 +14,8 @@ export function openingFor(user: string): <Made>(open: () => Made) => Made {
     const { uid } = systemUser(user);
     return (open) => createAs(uid, open);
   } catch {
-    // Without that user there is no supervisor either, and whoever starts it says so.
+    // If that user does not exist, there is no supervisor either, and the code that starts the supervisor
+    // reports the error.
     return (open) => open();
   }
 }

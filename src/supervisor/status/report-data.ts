@@ -10,11 +10,14 @@ export interface DataParts {
   readonly walReach: WalReach;
   readonly disks: readonly DiskStatus[];
   readonly isRunning: () => boolean;
-  /** As in `Upgrading`: the files cannot be read meanwhile. */
+  /**
+   * While `pg_upgrade` works on the data, the files cannot be read, and this field describes the data
+   * directory as it was before. Null at any other time.
+   */
   readonly lent: DataDirectory | null;
 }
 
-/** The part of a look that is about the data directory and its WAL. */
+/** Creates the part of the supervisor's report that concerns the data directory and its WAL. */
 export async function reportData(parts: DataParts, asked: Look) {
   const { path, data, walReach, disks, lent } = parts;
   const dataDirectory = lent ?? (await data.inspect());

@@ -1,4 +1,4 @@
-/** What the supervisor's report says of the PostgreSQL that runs. */
+/** Creates the part of the supervisor's report that describes the running PostgreSQL. */
 import type { WalReceiver } from "../../cluster/observation.ts";
 import type { Configuration } from "../configuration.ts";
 import type { PromotionMark } from "../failover/promotion-mark.ts";
@@ -15,7 +15,7 @@ export function reportPostmaster(
   { isStarting }: Look,
 ): SupervisorReport["postmaster"] {
   const { running, place } = postmaster;
-  // If it has just ended, the event follows in a moment.
+  // If PostgreSQL has just exited, the event that reports its exit follows in a moment.
   if (running === null) return null;
   const lost = place && lostSocket(place);
   return {

@@ -1,3 +1,8 @@
+/**
+ * Derives the view from which the supervisor answers load balancers while the member is gone or unresponsive.
+ * It checks the member's last view against what the supervisor can see by itself, so that a primary that may
+ * have been replaced does not pass its health check.
+ */
 import type { Epoch } from "../../base/ids.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
@@ -8,40 +13,50 @@ import { isWritable } from "../../cluster/status/writable.ts";
 
 /** What the supervisor knows without its member. */
 export interface KnownAlone {
-  /** The PostgreSQL runs that the member told of. */
+  /** True if the running PostgreSQL is still the one that the member reported on. */
   readonly isSameServer: boolean;
-  /** For how long the disk of its data or WAL has not answered. Absent: it has. */
+  /** For how long the disk of the data or of the WAL has not responded. Absent if the disks respond. */
   readonly diskWaitMs?: number;
   readonly hasStandbySignal: boolean;
   readonly promises: FencingState;
-  /** PostgreSQL may reign under a lease of this epoch. Null: it has none. */
+  /** The epoch of the lease under which PostgreSQL may be primary. Null if there is no lease. */
   readonly leasedEpoch: Epoch | null;
-  /** How long the member has been silent. */
+  /** The time since the last contact with the member. */
   readonly silentMs: number;
-  /** Whether a process of PostgreSQL sends WAL still, to a host that has answered within this time. */
+  /** Checks whether a WAL sender still sends WAL, to a host that has responded within `withinMs`. */
   readonly isSending: (pid: number, withinMs: number) => boolean;
-  /** What a server that is not taken over yet is now. Absent: that is not known. */
+  /** Returns the present role of a server that is not adopted yet. Absent if the role is unknown. */
   readonly existingServes?: () => ExistingData["serves"];
-  /** Absent: that is not known. */
+  /** The state of the pooler. Absent if it is unknown. */
   readonly pooler?: PoolerState;
   readonly poolerClosedFor?: ClosedFor;
 }
 
 /**
- * How long a primary that acknowledges alone, without a lease, is believed in beside members that a person may have appointed: nothing here
- * would show that.
+ * How long a primary without synchronous standbys and without a lease is trusted while its member is
+ * unresponsive. An operator may have promoted another member meanwhile, and nothing on this host would show
+ * that.
  */
 const UNWITNESSED_MS_MAX = 60_000;
-/** While the member is silent, no failover takes a primary out of the load balancers whose disk has hung for so long. */
+/**
+ * A primary whose disk has hung for at least this long fails its health checks. While the member is
+ * unresponsive, no failover would remove that primary from the load balancers.
+ */
 const DEAD_DISK_MS_MIN = 10_000;
-/** A standby that is cut off cannot end its stream here. TCP finds one that is back this much later. */
+/**
+ * A standby that is cut off by the network cannot close its stream on this host, so a stream without
+ * responses is not trusted. This margin allows for TCP's backoff, which notices only this much later that a
+ * standby is back.
+ */
 const BACKOFF_MS = 3_000;
 
 /**
- * What the member told last, as far as it still is so: what load balancers are answered while the member is silent.
+ * Returns the member's last view, reduced to what is still true.
  *
- * A reign ends only after so many of its standbys have pledged that too few are left for a commit, and who pledges ends its stream first.
- * So while enough streams stand that the member saw, this primary reigns. One that came later may be anybody's, and does not count.
+ * An epoch ends only after so many of its standbys have pledged that too few remain for a commit, and a
+ * standby closes its stream before it pledges. So this server is still the primary while enough of the
+ * streams that the member saw remain open. A stream that was opened later may be any client's, and is
+ * ignored.
  */
 export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
   const { self, state } = told;
