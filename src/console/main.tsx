@@ -1,4 +1,6 @@
-/** The console: a page that every member serves at `/console` (`roadmap/0024-console.md`). */
+/**
+ * The entry point of the web console, which every member serves at `/console` (`roadmap/0024-console.md`).
+ */
 import { render } from "preact";
 import { session, signIn } from "./client/session.ts";
 import { Frame } from "./frame/frame.tsx";

@@ -1,3 +1,4 @@
+/** Checks the members' data directories before the cluster's data is created or adopted. */
 import type { MemberId } from "../../base/ids.ts";
 import { MAKE_ROOM } from "../../cluster/adopt/make-room.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -6,16 +7,21 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
-/** A member that has just started needs a moment to read its data directory. */
+/**
+ * How long to wait for a member's first status. A member that has just started needs a moment to read its
+ * data directory.
+ */
 const FIRST_LOOK_MS_MAX = 5_000;
 const POLL_MS = 20;
 
 /**
- * Makes sure that no data is overwritten. Returns once the member that runs initdb reports an empty place for
- * PostgreSQL, and no other member reports foreign data, which no clone may replace.
+ * Makes sure that no data is overwritten. Returns once the member that will run `initdb` reports an empty
+ * data directory, and no other member reports foreign data, which a clone must not replace.
  *
- * @param isExisting the member takes over its present data instead of running initdb.
- * @throws {ApiProblem} 409 `data-directory-not-empty`, or 503 `member-not-ready` if the member does not report.
+ * @param isExisting whether the member adopts its present data instead of running `initdb`. The function then
+ * only waits for the member's status.
+ * @throws {ApiProblem} 409 `data-directory-not-empty`, or 503 `member-not-ready` if the member does not
+ * report.
  */
 export async function awaitRoom(ports: ApiPorts, memberId: MemberId, isExisting = false): Promise<void> {
   const untilMs = ports.clock.nowMs() + FIRST_LOOK_MS_MAX;
@@ -25,7 +31,8 @@ export async function awaitRoom(ports: ApiPorts, memberId: MemberId, isExisting 
     snapshot = readSnapshot(ports);
   }
   refuseUnseen(snapshot, memberId);
-  // What is on the others' hosts then depends on the server that is taken over (`existing-server.ts`).
+  // In an adoption, what the other hosts may contain depends on the adopted server, so `existing-server.ts`
+  // checks them.
   if (isExisting) return;
   for (const { id } of snapshot.state.members) refuseOccupied(snapshot, id, id === memberId);
 }

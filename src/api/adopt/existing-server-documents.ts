@@ -1,3 +1,7 @@
+/**
+ * The schemas of the API's documents about an adoption: its plan, and the completion of an adoption by
+ * release 0.3.0.
+ */
 import { type Static, t } from "elysia";
 import { PriceSchema } from "../http/price-document.ts";
 import { orNull } from "../http/schema.ts";

@@ -1,4 +1,7 @@
-/** Shows a PostgreSQL that runs on a member's host without guacamole, and what a takeover would change. */
+/**
+ * The endpoint that shows a PostgreSQL that runs on a member's host without guacamole, and what an adoption
+ * would change.
+ */
 
 import { t } from "elysia";
 import { shownSetting } from "../../cluster/adopt/parameters.ts";

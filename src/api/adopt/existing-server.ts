@@ -1,4 +1,7 @@
-/** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
+/**
+ * The first steps of the adoption of a running PostgreSQL: all hosts are asked for their facts, the plan is
+ * computed, and its spec and tags are committed.
+ */
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
 import { needsOf } from "../../cluster/adopt/equipment.ts";
@@ -21,7 +24,11 @@ export interface PlannedTakeover {
   readonly plan: TakeoverPlan;
 }
 
-/** @throws {ApiProblem} 409 if the server on `member` cannot be read, with the reason. */
+/**
+ * Asks `member`, and then all other data members, for their facts. Each of the others that does not answer is
+ * returned as an obstacle.
+ * @throws {ApiProblem} 409 with the reason, if the server on `member` cannot be read.
+ */
 export async function lookAtHosts(
   ports: ApiPorts,
   member: Member,
@@ -52,7 +59,10 @@ export async function lookAtHosts(
   return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
 }
 
-/** @throws {ApiProblem} as `lookAtHosts`. */
+/**
+ * Collects the hosts' facts, computes the plan, and tests its parameters on the hosts.
+ * @throws {ApiProblem} as `lookAtHosts` does.
+ */
 export async function lookAndPlan(
   ports: ApiPorts,
   member: Member,
@@ -64,7 +74,10 @@ export async function lookAndPlan(
   return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
 }
 
-/** Each host may become the primary's, so each needs the libraries, locales, directories and memory that the parameters name. */
+/**
+ * Tests the planned parameters on each host, and returns the obstacles. Any host may run the primary later,
+ * so each needs the libraries, locales, directories and memory that the parameters require.
+ */
 async function tryOnHosts(
   ports: ApiPorts,
   { primary, others, server }: Takeover,
@@ -86,7 +99,7 @@ async function tryOnHosts(
 }
 
 /**
- * Commits what the plan adopts, so that the server has it from its first start in the cluster.
+ * Commits the spec and the tags of the plan, so that they apply from the server's first start in the cluster.
  *
  * @throws {ApiProblem} 409 with the plan's obstacles.
  */

@@ -1,4 +1,4 @@
-/** Completes a takeover that release 0.3.0 made. */
+/** Completes an adoption that release 0.3.0 performed. */
 
 import { CLOSE_FORMER_WAYS } from "../../cluster/adopt/calls.ts";
 import { type Completion, planCompletion } from "../../cluster/adopt/completion.ts";
@@ -17,7 +17,7 @@ import { validateParameters } from "../parameters/validate-parameters.ts";
 import { lookAtHosts } from "./existing-server.ts";
 import { type TakeoverCompletionDocument, TakeoverCompletionSchema } from "./existing-server-documents.ts";
 
-/** The plan, and its execution. */
+/** The endpoints that show the plan of the completion, and carry it out. */
 export const takeoverCompletionRoutes = [
   read("GET /v1/cluster/takeover", {
     scope: "admin",

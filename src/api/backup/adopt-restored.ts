@@ -1,4 +1,7 @@
-/** Makes restored data the cluster's, by a failover to the member that has it. */
+/**
+ * Switches the cluster to restored data, by a failover with accepted data loss to the member that has that
+ * data.
+ */
 import type { Position } from "../../base/lsn.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
 import { highestTimeline } from "../../cluster/backup/histories.ts";
@@ -13,17 +16,24 @@ import { ApiProblem, conflict } from "../http/problem.ts";
 import { dispatcherOf, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 
-/** PostgreSQL starts with the restored data. */
+/**
+ * The limit for each wait: for PostgreSQL to start with the restored data, and for the next epoch to begin.
+ */
 const START_MS_MAX = 60_000;
 const POLL_MS = 100;
-/** How long the leader may take to appoint the restored member. */
+/**
+ * How long the accepted data loss remains valid, and so how long the leader may take to choose the restored
+ * member as the successor.
+ */
 const ACCEPTED_MS = 300_000;
 
 /**
- * Returns once the member is appointed, or the leader takes long to do so.
+ * Returns once the member is the primary of a new epoch, or once the data loss is accepted and the leader is
+ * slow to choose the member.
  *
- * Before a restore all hosts have often just been started again, so a failover may run already. If that one appoints another member, the
- * restored data replaces that member's, too: the operator has decided which data counts, not which primary it follows.
+ * Before a restore, all hosts have often just been restarted, so a failover may already be running. If that
+ * failover chooses another member, the restored data replaces that member's data too: the operator has
+ * decided which data is valid, not which primary it follows.
  */
 export async function adoptRestored(
   ports: ApiPorts,
@@ -43,13 +53,15 @@ export async function adoptRestored(
     const snapshot = readSnapshot(ports);
     const { epoch, primaryId } = requireReign(snapshot, "to replace");
     const doubted = doubtOfMember(snapshot, member.id);
-    // The supervisor knows by itself whether restored data is still in place.
+    // A doubt of the kind `restored` is not passed on, because the supervisor knows by itself whether
+    // restored data is still in place.
     const doubt = doubted?.kind === "restored" ? undefined : doubted?.why;
     const { dataId } = statusOf(snapshot, member.id)?.promises ?? {};
     const question: RestoreQuestion = {
       kind: "adopt-restored",
       epoch,
-      // Should another epoch begin after this look, it takes another number, and the loss is not accepted.
+      // If another epoch begins after this snapshot, its primary takes a further timeline number. The data
+      // loss is then not accepted, and the loop starts over.
       takenTimeline: highestTimeline(snapshot.state),
       ...(doubt === undefined ? {} : { doubt }),
       clusterId: snapshot.state.clusterId,
@@ -59,7 +71,8 @@ export async function adoptRestored(
     const report = await askToRestore(ports, member, question);
     onChange();
     const position = await awaitRestored(ports, member);
-    // A later restore may want the last moments of the history that ends here.
+    // The primary archives its WAL first, because a later restore may need the last moments of the history
+    // that is about to be replaced.
     if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(dispatcherOf(ports));
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
     const next = await awaitSome(ports, () => reignAfter(ports, epoch));
@@ -77,7 +90,11 @@ export async function adoptRestored(
   }
 }
 
-/** The member's data changes places before the cluster is asked. @throws {ApiProblem} 503 */
+/**
+ * Checks that a Raft majority is reachable. This comes first, because the member swaps its data directory
+ * before the cluster commits anything.
+ * @throws {ApiProblem} 503
+ */
 async function requireMajority(ports: ApiPorts): Promise<void> {
   if ((await ports.consensus()?.barrier(PROPOSE_DEADLINE_MS))?.kind === "reached") return;
   throw new ApiProblem({
@@ -88,7 +105,10 @@ async function requireMajority(ports: ApiPorts): Promise<void> {
   });
 }
 
-/** @returns false if another reign has begun since. */
+/**
+ * Commits the acceptance of the data loss, which lets the leader choose the member as the successor.
+ * @returns false if another epoch has begun meanwhile.
+ */
 async function acceptLoss(
   ports: ApiPorts,
   caller: RequestCaller,
@@ -116,7 +136,10 @@ function reignAfter(ports: ApiPorts, epoch: Reign["epoch"]): Reign | null {
   return reign === null || reign.epoch === epoch ? null : reign;
 }
 
-/** @throws {ApiProblem} 409 with what the member's supervisor refuses. */
+/**
+ * Sends a restore request to a member's host.
+ * @throws {ApiProblem} 409 with the reason, if the call fails or the member's supervisor refuses.
+ */
 export async function askToRestore(
   ports: ApiPorts,
   member: Member,
@@ -131,7 +154,10 @@ export async function askToRestore(
   );
 }
 
-/** @returns how far its WAL goes, as its member sees it. */
+/**
+ * Waits until PostgreSQL runs with the restored data.
+ * @returns the end of the restored WAL, as the member reports it.
+ */
 async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position> {
   const isStarted = () => {
     const status = statusOf(readSnapshot(ports), member.id);
@@ -150,7 +176,11 @@ async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position>
   });
 }
 
-/** Other members may have restored data too, or wait for a directory that is lost. It is decided about with this one's: they are cloned like all others. */
+/**
+ * Has the members reinitialized that would otherwise wait for an operator, because they have restored or
+ * different data too, or have lost their data directory. Switching to this member's data settles those cases:
+ * they are cloned like all other members.
+ */
 async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Member): Promise<void> {
   const snapshot = readSnapshot(ports);
   const others = snapshot.state.members.filter(
@@ -168,7 +198,7 @@ async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Memb
   }
 }
 
-/** Null: it took too long. */
+/** Polls until the callback returns a value. Returns null after `START_MS_MAX`. */
 async function awaitSome<T>(ports: ApiPorts, look: () => T | null): Promise<T | null> {
   const untilMs = ports.clock.nowMs() + START_MS_MAX;
   while (ports.clock.nowMs() < untilMs) {

@@ -1,4 +1,7 @@
-/** Says in words which protections a change of the spec ends. */
+/**
+ * Describes which protections a change of the spec turns off. A protection is a setting that guards the data,
+ * such as archiving or a backup schedule.
+ */
 import { endedProtections, endingArchivers } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -6,7 +9,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
 import { ApiProblem } from "../http/problem.ts";
 
-/** The name of each protection, and the consequence of its end. */
+/** The name of each protection, and the consequence of turning it off. */
 export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {
   archive: ["the archiving of WAL", "later commits cannot be restored from a backup"],
   "restore-command": ["the fetching of WAL (restore_command)", "no backup can be restored or tested"],
@@ -20,12 +23,15 @@ export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: strin
 };
 
 /**
- * One sentence for each protection that this spec ends. Every route that leads to another spec calls this before it commits.
+ * Returns one sentence for each protection that the new spec turns off. Every route that changes the spec
+ * calls this before it commits.
  *
- * @param request null: it is a dry run.
- * @param putOut sentences about the roles that the change puts out of the poolers, which are asked about in the same way.
- * @param ofPublications the same about writers and subscribers of published tables.
- * @throws {ApiProblem} 409 if the request has `KEEP_PROTECTIONS`.
+ * @param request null for a dry run.
+ * @param putOut sentences about the roles that the change locks out of the poolers. They need confirmation in
+ * the same way.
+ * @param ofPublications sentences about harm to the writers and subscribers of published tables. They need
+ * confirmation too.
+ * @throws {ApiProblem} 409 if there is any sentence and the request has the header `KEEP_PROTECTIONS`.
  */
 export function announceEnds(
   state: ClusterState,
@@ -52,7 +58,10 @@ export function announceEnds(
   });
 }
 
-/** Empty: these are all members with data. */
+/**
+ * Returns a clause such as " while m1 or m2 is primary", or the empty string if the names are those of all
+ * members with data.
+ */
 export function whilePrimary({ members }: ClusterState, names: readonly string[]): string {
   const isAll = names.length === members.filter(({ kind }) => kind === "data").length;
   return isAll ? "" : ` while ${names.join(" or ")} is primary`;

@@ -1,4 +1,4 @@
-/** The archive for WAL. */
+/** The API's schemas for the WAL archive and the recovery window. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { orNull } from "../http/schema.ts";
@@ -21,7 +21,7 @@ export const RestorableSchema = t.Object(
   },
 );
 
-/** Stands beside `restorable`, also where that is null. */
+/** The explanation that accompanies the field `restorable`. It is present even if `restorable` is null. */
 export const RestorableNoteSchema = t.String({
   description: "In words: what is known about the recovery window, and what is not",
 });

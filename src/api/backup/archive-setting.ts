@@ -1,4 +1,7 @@
-/** `backups.archive` of a spec, which is sent and shown in place of the parameters that it stands for. */
+/**
+ * Translates the spec's setting `backups.archive`. Clients send and see this setting, but the cluster stores
+ * the PostgreSQL parameters that it stands for.
+ */
 
 import { posix } from "node:path";
 import { type Static, t } from "elysia";
@@ -28,12 +31,16 @@ import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
 
 const FIELD = "backups.archive";
-/** From here on no member can go back to a release without `guacamole wal`. */
+/** The feature level from which no member can go back to a release without `guacamole wal`. */
 const LEVEL = 7;
 const NOT_SHARED =
   "the directory is empty on this host but not on another, so it is not shared. Mount the same storage on every host";
+/** The parameters that say how WAL is archived and fetched. */
 const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
-/** A quiet server archives its WAL, too. */
+/**
+ * The parameters that the setting adds unless they are set. `archive_timeout` makes a server with few writes
+ * archive its WAL too.
+ */
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
 
 export const archiveDirectorySchema = (description: string) =>
@@ -60,16 +67,20 @@ export const ArchiveSettingSchema = orNull(
 type Call = SpecCall & { readonly isDryRun: boolean };
 type Sent = Static<typeof ArchiveSettingSchema> | undefined;
 
-/** The spec as it is shown: without the commands that the setting stands for. */
+/**
+ * Returns the spec as clients see it: without the `archive_command` and `restore_command` that the setting
+ * stands for.
+ */
 export function withoutArchiveCommands(spec: ClusterSpec): ClusterSpec {
   if (archiveSettingOf(spec) === null) return spec;
   return withParameters(spec, { archive_command: null, restore_command: null });
 }
 
 /**
- * `target` with the parameters of the setting that was sent, or else of the present one.
+ * Returns `target` with the parameters of the archive setting that was sent. If the request has no such
+ * setting, the current one is retained.
  *
- * @throws {ApiProblem} 403, 409 if a host cannot archive there, or 422.
+ * @throws {ApiProblem} 403, 409 if a host cannot archive to that location, or 422.
  */
 export async function withArchiveSetting(
   call: Call,
@@ -80,7 +91,7 @@ export async function withArchiveSetting(
   const present = archiveSettingOf(spec);
   const had = spec.postgres?.parameters?.cluster ?? {};
   const { cluster = {} } = target.postgres?.parameters ?? {};
-  // Only parameters that this request has replaced can lack the commands, or contradict the setting.
+  // The parameters can lack the commands, or contradict the setting, only if this request has replaced them.
   const isReplaced = !isSameJson(target.postgres, spec.postgres);
   const written = isReplaced ? ARCHIVERS.filter((name) => cluster[name] && cluster[name] !== had[name]) : [];
   const kept: ParameterChanges =
@@ -89,7 +100,8 @@ export async function withArchiveSetting(
     target: withParameters(target, changes),
     notices,
   });
-  // Until its restart PostgreSQL would keep all WAL without a command, and restores need the other one.
+  // Turning archiving off retains both commands. Without `archive_command`, PostgreSQL would accumulate all
+  // WAL until its restart, and restores need `restore_command`.
   if (sent === null)
     return result({ ...kept, ...cluster, ...(isArchiveModeOn(had) ? { archive_mode: "off" } : {}) });
   if (sent === undefined) {
@@ -123,13 +135,16 @@ export async function withArchiveSetting(
   );
 }
 
-/** Without a slash at its end. @throws {ApiProblem} 422 */
+/**
+ * Validates and normalizes an archive directory. The result has no trailing slash.
+ * @throws {ApiProblem} 422
+ */
 export function archiveDirectoryFrom(field: string, sent: string): string {
   if (!sent.startsWith("/")) throw contradiction(field, "it must be an absolute path");
   return posix.resolve(sent);
 }
 
-/** @throws {ApiProblem} 409 */
+/** Checks that every member has the command `guacamole wal`. @throws {ApiProblem} 409 */
 export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
   if (featureLevel >= LEVEL) return;
   throw conflict(
@@ -146,7 +161,7 @@ function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
   return { directory: archiveDirectoryFrom(`${FIELD}.directory`, directory) };
 }
 
-/** The commands for a new setting, once the hosts have said that they can run them. */
+/** Has every reachable host test a new archive setting, and returns the commands for that setting. */
 async function tried(
   call: Call,
   target: ClusterSpec,
@@ -158,7 +173,7 @@ async function tried(
       `Changing ${FIELD} needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
     );
   requireWalCommand(state);
-  // The hosts would write there.
+  // A drill refuses the test, because the hosts would write to the archive.
   if (state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
   const { cluster: _cluster, ...others } = target.postgres?.parameters ?? {};
   const overriding = namesOf(others).find((name) => [...ARCHIVERS, "archive_mode"].includes(name));
@@ -167,7 +182,8 @@ async function tried(
       FIELD,
       `${overriding} is set for a role or a member, and would override it. Reset that first`,
     );
-  // Archiving that was turned off, or changed in part, goes on in the directory of the present major.
+  // If archiving was turned off or partly changed, it resumes in the subdirectory of the current major
+  // version.
   const had = state.spec.postgres?.parameters?.cluster ?? {};
   const [last = null] = ARCHIVE_COMMANDS.flatMap((name) => directoryInCommand(had[name] ?? "") ?? []);
   const place =
@@ -178,14 +194,16 @@ async function tried(
   const reached = answers.filter(({ answer }) => answer !== null);
   const [marker] = reached;
   const isNew = reached.every(({ answer }) => answer?.ok && answer.value.isEmpty);
-  // One host marks it. So the others show that they have the same storage. A dry run has a mark of its own, which makes no archive.
+  // One host writes a marker file into the empty directory. The other hosts prove that they share the storage
+  // by seeing that file. A dry run uses a separate marker file, which does not make the directory an archive.
   if (isNew && marker !== undefined) {
     const marked = call.isDryRun
       ? { ...place, trial: Buffer.from(call.ports.newSalt(4)).readUInt32BE() }
       : place;
     await call.ports.ask(marker.id, TRY_ARCHIVE, { ...marked, marks: true });
     answers = await askHosts(call, marked);
-    // The mark may lie below a mount point of that host, which would then pass for the archive whenever its disk is away.
+    // After a dry run or a failed test, the marker file is removed. It may lie in that host's unmounted mount
+    // point, which would then look like the archive whenever the disk is not mounted.
     if (
       call.isDryRun ||
       answers.some(({ answer }) => answer !== null && (!answer.ok || answer.value.isEmpty))
@@ -222,7 +240,10 @@ async function tried(
   );
 }
 
-/** The commands of the present stanza follow the hosts' files, once all of those agree. Null: they stay. */
+/**
+ * Rebuilds the commands of the current stanza from the hosts' configuration files, if all hosts agree on how
+ * to call pgBackRest. Returns null if the commands stay as they are.
+ */
 async function renewed(call: SpecCall, setting: ArchiveSetting): Promise<ArchiveCommands | null> {
   if (!("stanza" in setting) || !mayDo(call.caller.scopes, "admin")) return null;
   const calls = (await askHosts(call, setting)).map(({ answer }) =>
@@ -234,7 +255,7 @@ async function renewed(call: SpecCall, setting: ArchiveSetting): Promise<Archive
     : null;
 }
 
-/** An answer is null if that member cannot be reached. */
+/** Has each host with data test the setting. An `answer` is null if that member is unreachable. */
 function askHosts({ ports, snapshot, state }: SpecCall, setting: ArchiveSetting) {
   const request = {
     ...setting,

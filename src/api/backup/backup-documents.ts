@@ -1,4 +1,4 @@
-/** Backups that guacamole makes. */
+/** The API's schemas for base backups. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";

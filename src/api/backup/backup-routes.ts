@@ -16,10 +16,13 @@ import {
 } from "./backup-documents.ts";
 import { describeRestorable } from "./describe-restorable.ts";
 
-/** The command line and the console wait 30 seconds for the list. */
+/**
+ * How often a host's listing is requested in total if it times out. The command line and the console wait
+ * only 30 seconds for the list.
+ */
 const LIST_CALLS_MAX = 2;
 
-/** Full backups, made on a standby where there is one. */
+/** The routes that list backups and start a backup. */
 export const backupRoutes = [
   read("GET /v1/backups", {
     scope: "viewer",
@@ -58,7 +61,7 @@ export const backupRoutes = [
 
 async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
-  // An empty list would say that the storage is.
+  // A drill answers with an error, because an empty list would imply that the storage is empty.
   if (snapshot.state.isDrill === true)
     throw conflict(
       "drill",
@@ -72,7 +75,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
   const all = answers.flatMap(({ name, report }) =>
     (report?.backups ?? []).map((backup) => ({ backup, seenBy: name, directory: report?.directory ?? "" })),
   );
-  // Members that share their storage see the same ones.
+  // Members that share their storage list the same backups.
   const groups = [...Map.groupBy(all, ({ backup }) => backup.name).values()];
   const backups = groups
     .flatMap((same) =>
@@ -116,7 +119,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
     }),
     ...describeRestorable(
       snapshot,
-      // A storage that cannot be read is not an empty one.
+      // A storage that cannot be read must not be reported as empty.
       all.length === 0 && answers.some(({ error }) => error !== null)
         ? undefined
         : backups.map(({ backup }) => backup.name),

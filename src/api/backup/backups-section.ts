@@ -1,4 +1,4 @@
-/** The spec's section `backups`: schedule, retention and rehearsal. */
+/** The spec's section `backups`: the schedule, the retention and restore tests. */
 
 import { type Static, t } from "elysia";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
@@ -108,7 +108,10 @@ export const BackupPolicySchema = t.Object(
 
 export type BackupPolicy = Static<typeof BackupPolicySchema>;
 
-/** A retention removes backups, and a check reads all data: so the scope is `admin`. */
+/**
+ * The section needs the scope `admin`, because a retention removes backups, and the queries of a restore test
+ * can read all data.
+ */
 export const backups = section("backups", {
   scope: "admin",
   schema: orNull(BackupPolicySchema),
@@ -119,7 +122,10 @@ export const backups = section("backups", {
   }),
 });
 
-/** A host that does not answer, or whose release cannot, is not named: its first backup tells. */
+/**
+ * Returns notices about the hosts on which pgBackRest cannot take backups. A host that does not answer, or
+ * whose release lacks this test, is not named: its first backup reveals any problem.
+ */
 async function toolNotices(
   { backups }: ClusterSpec,
   { ports, snapshot }: SpecCall,
@@ -139,7 +145,10 @@ async function toolNotices(
   );
 }
 
-/** Nothing is refused for these: a spec may be applied before the hosts are ready. */
+/**
+ * Returns notices about a backup schedule that cannot work fully yet. They are not errors, because a spec may
+ * be applied before the hosts are ready.
+ */
 function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly string[] {
   const { schedule } = target.backups ?? {};
   if (schedule === undefined) return [];
@@ -177,7 +186,11 @@ export function describeBackupPolicy({
   });
 }
 
-/** Null: nothing is set. The archive is stored as parameters. @throws {ApiProblem} 422 */
+/**
+ * Converts the API's document into the stored section. Returns null if nothing is set. `archive` is dropped,
+ * because it is stored as PostgreSQL parameters.
+ * @throws {ApiProblem} 422
+ */
 export function backupsFrom({
   archive: _archive,
   retention = {},
@@ -198,7 +211,7 @@ export function backupsFrom({
   return Object.keys(spec).length === 0 ? null : spec;
 }
 
-/** @throws {ApiProblem} 422 */
+/** Converts the API's retention into the stored form. @throws {ApiProblem} 422 */
 export function retentionFrom({ window, fullBackups }: Static<typeof RetentionSchema>): Retention {
   const count = fullBackups === undefined ? {} : { fullBackups };
   if (window === undefined) return count;
@@ -208,19 +221,19 @@ export function retentionFrom({ window, fullBackups }: Static<typeof RetentionSc
   return { windowMs: parsed.value, ...count };
 }
 
-/** @throws {ApiProblem} 422 */
+/** Checks that the text is a valid schedule. @throws {ApiProblem} 422 */
 export function requireSchedule(field: string, text: string): void {
   const why = whyNoSchedule(text);
   if (why !== null) throw contradiction(field, why);
 }
 
-/** @throws {ApiProblem} 422 */
+/** Checks that the time zone is valid. @throws {ApiProblem} 422 */
 export function requireTimeZone(field: string, timeZone: string): void {
   const why = whyNoTimeZone(timeZone);
   if (why !== null) throw contradiction(field, why);
 }
 
-/** Without empty objects and lists. */
+/** Drops the fields whose values are empty objects or empty lists. */
 function withoutEmpty<Fields extends object>(fields: Fields): Partial<Fields> {
   const isEmpty = (value: unknown) => typeof value === "object" && Object.keys(value ?? {}).length === 0;
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value))) as Partial<Fields>;

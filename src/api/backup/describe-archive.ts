@@ -6,7 +6,10 @@ import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";
 import { describeRestorable } from "./describe-restorable.ts";
 
-/** What the primary says of the archive for WAL. Null: there is none, or nothing is known of it. */
+/**
+ * Describes the WAL archive as the primary reports it. Returns null if there is no archive, or nothing is
+ * known about it.
+ */
 export function describeArchive(snapshot: ClusterSnapshot): ArchiveDocument | null {
   const { reign } = snapshot.state;
   const archive = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archive;
@@ -20,7 +23,10 @@ export function describeArchive(snapshot: ClusterSnapshot): ArchiveDocument | nu
   };
 }
 
-/** What a failover means for the archive now, in a sentence. Null: there is no archive. */
+/**
+ * Explains in a sentence what a failover at this moment would mean for the archive. Returns null if there is
+ * no archive.
+ */
 export function explainArchive(snapshot: ClusterSnapshot): string | null {
   const { reign } = snapshot.state;
   const status = reign === null ? null : statusOf(snapshot, reign.primaryId);
@@ -31,15 +37,20 @@ export function explainArchive(snapshot: ClusterSnapshot): string | null {
   return `${waiting} WAL files are waiting to be archived${why}. If the primary fails, the new primary archives those that it has received.`;
 }
 
-/** Another server has archived WAL under names that the cluster uses, or will use (`decision/backup/foreign-timeline.ts`). */
+/**
+ * Warns if another server has archived WAL under names that the cluster uses or will use
+ * (`decision/backup/foreign-timeline.ts`).
+ */
 export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
   const { reign, spec } = snapshot.state;
-  // For a primary that was replaced without knowing it, the next timeline is the right one.
+  // The primary may have been replaced without knowing it. The next timeline in the archive is then the
+  // legitimate one.
   if (reign === null || reign.fence !== null || snapshot.raft.leaderId === null) return [];
   const status = statusOf(snapshot, reign.primaryId);
   if (status?.postgres.kind !== "primary") return [];
   const refused = status.archiveFailure?.isStalled === true ? undefined : status.archiveFailure?.wal;
-  // Nobody can ask the archive then, so the operator has to look.
+  // Without `restore_command` the archive cannot be checked, so a refused history file is only a suspicion
+  // that the operator must verify.
   const suspected = restoreCommandOf(spec) === "" && refused?.endsWith(".history") ? refused : undefined;
   const wal = status.archive?.foreignFrom ?? suspected;
   if (wal === undefined) return [];

@@ -1,4 +1,4 @@
-/** Warns while the newest backup has pages that were damaged on the primary already. */
+/** Warns while the newest backup contains pages that were already damaged on the primary. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { checksOf } from "./describe-restorable.ts";

@@ -1,4 +1,7 @@
-/** What `status` says of backups and rehearsals, by the record of their operations. */
+/**
+ * Describes backups and restore tests for `guacamole status`, from the results that the cluster state records
+ * for their operations.
+ */
 import { formatDuration } from "../../base/duration.ts";
 import { nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import { JOBS, type Job, type JobResult, retryAtMs } from "../../cluster/backup/job-records.ts";
@@ -16,7 +19,10 @@ const GRACE_MS_MAX = 3_600_000;
 const JOB_NAMES = { backup: "backup", rehearsal: "restore test" } as const;
 const COMMANDS = { backup: "guacamole backup create", rehearsal: "guacamole backup rehearse" } as const;
 
-/** Null: none has run, and there is no schedule. */
+/**
+ * Describes the last results and the next scheduled time of a job. Returns null if the job has never run and
+ * has no schedule.
+ */
 export function describeJob(state: ClusterState, job: Job, nowWallMs: number): JobDocument | null {
   const { spec, jobs, following } = state;
   const { succeeded, failed } = jobs?.[job] ?? {};
@@ -35,7 +41,10 @@ function describeResult(result: JobResult | undefined): JobDocument["succeeded"]
   return { operation, member, endedAt: toInstant(endedAtMs), tookMs: tookMs(result), text: lineText(line) };
 }
 
-/** Its beginning and its end may be by the clocks of two hosts. */
+/**
+ * Returns a run's duration, and at least 0: its start and its end may come from the clocks of two different
+ * hosts.
+ */
 export function tookMs({ startedAtMs, endedAtMs }: JobResult): number {
   return Math.max(0, endedAtMs - startedAtMs);
 }
@@ -44,10 +53,13 @@ export function describeJobTroubles(state: ClusterState, nowWallMs: number): War
   return JOBS.flatMap((job) => [...describeFailure(state, job), ...describeOverdue(state, job, nowWallMs)]);
 }
 
-/** Without a schedule, a failed backup is news only to the person who asked for it. A failed rehearsal is about all backups. */
+/**
+ * Warns if the last run failed. Without a schedule, a failed backup concerns only the person who requested
+ * it. A failed restore test concerns all backups, so it is always a warning.
+ */
 function describeFailure({ spec, jobs, following }: ClusterState, job: Job): Warning[] {
   const record = jobs?.[job] ?? {};
-  // The schedules of a site that follows rest.
+  // The schedules of a standby cluster are suspended.
   const isScheduled =
     following == null && (schedulesOf(spec.backups, job).length > 0 || record.isOwed === true);
   if (record.failed === undefined || (job === "backup" && !isScheduled)) return [];
@@ -64,7 +76,10 @@ function describeFailure({ spec, jobs, following }: ClusterState, job: Job): War
   ];
 }
 
-/** A time of the schedule has passed without a success, by more than a run takes. */
+/**
+ * Warns if a scheduled time has passed without a successful run, by more than a grace period plus twice the
+ * duration of the last successful run.
+ */
 function describeOverdue(
   { spec, jobs, operations, reign }: ClusterState,
   job: Job,
@@ -73,12 +88,12 @@ function describeOverdue(
   const schedules = schedulesOf(spec.backups, job);
   if (schedules.length === 0 || reign === null) return [];
   const { sinceMs = nowWallMs, succeeded, failed } = jobs?.[job] ?? {};
-  // A time in the future is of a wrong clock, and excuses nothing.
+  // A time in the future comes from a wrong clock, and must not postpone the warning.
   const known = [sinceMs, succeeded?.startedAtMs ?? 0].filter((ms) => ms <= nowWallMs + GRACE_MS_MAX);
   const dueMs = nextOf(schedules, Math.max(0, ...known));
   const graceMs = Math.min(GRACE_MS_MAX, Math.max(GRACE_MS_MIN, nextOf(schedules, dueMs) - dueMs));
   const runs = operations.some(({ kind, status }) => kind === job && status === "running");
-  // Nobody knows how long the first one takes.
+  // The duration of the first run is unknown, so that run is not overdue while it lasts.
   if (runs && succeeded === undefined && failed === undefined) return [];
   if (nowWallMs < dueMs + graceMs + 2 * (succeeded === undefined ? 0 : tookMs(succeeded))) return [];
   const last =
@@ -95,7 +110,10 @@ function describeOverdue(
   ];
 }
 
-/** A promotion or another major has cut all earlier backups off from the present. */
+/**
+ * Warns while no backup can restore the current data, because the site was promoted or the major version
+ * changed after the last backup.
+ */
 export function describeOwedBackup(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const record = state.jobs?.backup;

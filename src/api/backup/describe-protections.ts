@@ -1,4 +1,7 @@
-/** What `status` says of protections that have ended, or are missing. */
+/**
+ * The warnings and advice of `guacamole status` about protections (archiving, schedules, retention and backup
+ * keys) that were turned off or are missing.
+ */
 
 import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
@@ -9,11 +12,15 @@ import type { Warning } from "../status/warning.ts";
 import { PROTECTION_WORDS, whilePrimary } from "./announce-ends.ts";
 import { checksOf } from "./describe-restorable.ts";
 
-/** The warning for a protection whose end nobody has confirmed. @param origin when and by whom. */
+/**
+ * Returns the warning for a protection that was turned off, which nobody has confirmed yet.
+ * @param origin a phrase that says when and by whom the change was made.
+ */
 export function describeEnded(state: ClusterState, protection: Protection, origin: string): Warning {
   const [name, loss] = PROTECTION_WORDS[protection];
   const off = protection === "archive" ? withArchivingOff(state) : [];
-  // Earlier versions of the spec name the archive of another major, and are refused.
+  // After a major upgrade, earlier versions of the spec name the archive of another major version, so a
+  // rollback to them is refused.
   const needsNewPlace =
     state.formerArchives !== undefined && (protection === "archive" || protection === "restore-command");
   const remedy = needsNewPlace
@@ -26,7 +33,10 @@ export function describeEnded(state: ClusterState, protection: Protection, origi
   };
 }
 
-/** A retention window and a rehearsal both promise a restore, which needs the archive. No confirmation ends this warning. */
+/**
+ * Warns if a retention window or a restore test schedule is set without a WAL archive. Both promise a
+ * restore, which needs the archive. This warning cannot be dismissed by a confirmation.
+ */
 export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   const { retention, rehearsal } = snapshot.state.spec.backups ?? {};
   const needs = [
@@ -44,7 +54,10 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Null: there is an archive, or that is not known. A site that follows archives nothing. */
+/**
+ * Returns null if there is an archive, or if that is unknown. It also returns null without a primary, as in a
+ * standby cluster, which archives nothing.
+ */
 function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   const { state } = snapshot;
   if (state.reign === null) return null;
@@ -52,19 +65,24 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   if (off.length > 0) return `the spec turns archiving off${whilePrimary(state, off)}`;
   const primary = seenPrimary(snapshot) === null ? null : statusOf(snapshot, state.reign.primaryId);
   if (primary !== null && primary.archive === undefined) {
-    // A server that has just started archives before its member reports that.
+    // A missing archive status is not enough, because a server that has just started archives before its
+    // member reports that. So the spec is checked too.
     if (!hasProtection(state, "archive")) return "the primary archives no WAL";
     if (primary.pendingRestart?.includes("archive_mode")) return "archive_mode is pending a restart";
   }
   return hasProtection(state, "restore-command") ? null : "no restore_command is set";
 }
 
-/** Advice and no warning: another tool may make the backups, and programs wait until a new cluster has no warnings. */
+/**
+ * Advises the user if no backup is known. This is not a warning, because another tool may take the backups,
+ * and scripts wait until a new cluster has no warnings.
+ */
 export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const { reign, jobs, members, isDrill } = snapshot.state;
   const counts = checksOf(snapshot).map(({ backupCount }) => backupCount);
   if (reign === null || isDrill === true || counts.some((count) => count !== 0)) return [];
-  // Hosts list their backups only while WAL is archived, and their lists are some seconds older than the record.
+  // Hosts list their backups only while WAL is archived, and their lists lag some seconds behind the record
+  // in the cluster state.
   const succeeded = jobs?.backup?.succeeded;
   const areAllGone =
     counts.length === members.filter(({ kind }) => kind === "data").length &&
@@ -78,4 +96,5 @@ export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["adv
   ];
 }
 
+/** How long a new backup may take to appear in the hosts' lists. */
 const LISTED_WITHIN_MS = 60_000;

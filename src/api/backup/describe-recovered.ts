@@ -1,4 +1,7 @@
-/** What a cluster from a backup says of itself: that it is a drill, or what its operator still has to look at. */
+/**
+ * The refusals and warnings of a cluster that was recovered from a backup: what a drill must not change, and
+ * what the operator still has to review.
+ */
 import { liveIn } from "../../cluster/backup/drill.ts";
 import { recoveredTokens } from "../../cluster/members/recover-group.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -9,7 +12,11 @@ import type { Warning } from "../status/warning.ts";
 
 const NAMED_MAX = 20;
 
-/** Before any host tries the spec. @throws {ApiProblem} 409 if this is a drill, which the spec would end. */
+/**
+ * Checks that a spec cannot make a drill affect the live cluster. It must be called before any host tests the
+ * spec.
+ * @throws {ApiProblem} 409 if this cluster is a drill, and the spec has such settings.
+ */
 export function requireHarmless({ isDrill }: ClusterState, spec: ClusterSpec): void {
   const live = isDrill === true ? liveIn(spec) : [];
   if (live.length === 0) return;
@@ -20,14 +27,17 @@ export function requireHarmless({ isDrill }: ClusterState, spec: ClusterSpec): v
   );
 }
 
-/** The tokens that the backup has brought back and that still work, with their scopes. Empty: there is none. */
+/**
+ * Lists the tokens that were restored from the backup and still work, with their scopes. Returns the empty
+ * string if there is no such token.
+ */
 export function nameRecoveredTokens(state: ClusterState, recoveredAtMs: number): string {
   const names = recoveredTokens(state, recoveredAtMs).map(({ id, name = id, scope }) => `${name} (${scope})`);
   const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
   return `${names.slice(0, NAMED_MAX).join(", ")}${more}`;
 }
 
-/** Null: all of them are revoked. */
+/** Warns about the tokens that were restored from the backup. Returns null if all of them are revoked. */
 export function describeRecoveredTokens(state: ClusterState, recoveredAtMs: number): Warning | null {
   const tokens = nameRecoveredTokens(state, recoveredAtMs);
   if (tokens === "") return null;
@@ -38,7 +48,7 @@ export function describeRecoveredTokens(state: ClusterState, recoveredAtMs: numb
   };
 }
 
-/** Null: there is no retention to pause. */
+/** Warns that the retention is paused since the recovery. Returns null if the spec has no retention. */
 export function describePausedRetention({ spec }: ClusterState): Warning | null {
   if (spec.backups?.retention === undefined) return null;
   return {

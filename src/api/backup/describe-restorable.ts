@@ -1,4 +1,7 @@
-/** What can be restored, by what a member has checked (`agent/backup/archive-check.ts`), and in words what is not known. */
+/**
+ * Describes the recovery window, from what a member has verified in the archive
+ * (`agent/backup/archive-check.ts`), and explains in words what is unknown.
+ */
 import { commandMarkOf, type RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -16,8 +19,10 @@ import type { ArchiveDocument } from "./archive-documents.ts";
 type Restorability = Pick<ArchiveDocument, "restorable" | "restorableNote">;
 
 /**
- * @param listed the names of the backups that were seen just now. The members' own lists are some seconds old.
- * @param isUnlisted a host could not list them just now.
+ * Returns the recovery window and its explanation.
+ * @param listed the names of the backups in a fresh listing. The lists in the members' statuses are some
+ * seconds old.
+ * @param isUnlisted true if a host could not list its backups for that listing.
  */
 export function describeRestorable(
   snapshot: ClusterSnapshot,
@@ -50,12 +55,16 @@ export function describeRestorable(
           ...(lack === null ? [] : [`For later times, ${lack}.`]),
           ...(archives ? [] : [NOT_ARCHIVING]),
         ];
-  // A replacement before the oldest backup that counts takes nothing away.
+  // A restore or data loss from before the oldest usable backup does not shorten the window, so it is not
+  // mentioned.
   if (backupMs <= (replacedAtMs ?? 0)) sentences.push(...replaced);
   return { restorable, restorableNote: sentences.join(" ") };
 }
 
-/** A file that was returned once is not fetched again at a failure, so the verdict outlasts a storage that has become unreadable. */
+/**
+ * Returns a sentence if there is evidence that the storage has become unreadable. The verdict does not show
+ * that, because a failure does not cause verified files to be fetched again.
+ */
 function doubtsOf(snapshot: ClusterSnapshot, isUnlisted: boolean): readonly string[] {
   const { reign, jobs } = snapshot.state;
   const failures = [
@@ -66,7 +75,10 @@ function doubtsOf(snapshot: ClusterSnapshot, isUnlisted: boolean): readonly stri
   return failures.length === 0 ? [] : [`The storage may be unreadable now: ${failures.join(", and ")}.`];
 }
 
-/** The archive does not give back a file that a backup needs, and that is older than the last one it took. */
+/**
+ * Warns if `restore_command` does not return a file that a backup needs, and that is older than the last
+ * archived file.
+ */
 export function describeUnreturnedWal(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
   const missing = checkerOf(snapshot)?.verdict.missing;
   if (missing == null) return [];
@@ -97,7 +109,7 @@ const NOT_KNOWN = "No PITR window is known";
 const NOT_ARCHIVING = "WAL is not being archived, so a target time must be before the last archived commit.";
 const WHEN_ARCHIVED = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
 
-/** Of the members that are heard. */
+/** Returns the archive check status of each reachable member. */
 export function checksOf(snapshot: ClusterSnapshot) {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const check = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.archive?.check;
@@ -105,7 +117,10 @@ export function checksOf(snapshot: ClusterSnapshot) {
   });
 }
 
-/** A verdict counts only for the present command. */
+/**
+ * Returns the member that has verified the archive, with its verdict. A verdict applies only if it was
+ * reached with the current `restore_command`.
+ */
 function checkerOf(snapshot: ClusterSnapshot): { name: string; verdict: RestoreVerdict } | null {
   for (const { name, verdict } of checksOf(snapshot))
     if (verdict !== null && verdict.commandMark === commandMarkOf(snapshot.state)) return { name, verdict };
@@ -124,7 +139,8 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
   const seeing = checks.filter(({ newestBackupAtMs }) => newestBackupAtMs !== null);
   if (seeing.length > 0 && seeing.every(({ isUnable }) => isUnable))
     return `the archive cannot be checked on ${seeing.map(({ name }) => name).join(", ")}; the member's log says why`;
-  // A member that has not seen the newest backup yet knows nothing against it.
+  // Only members that have listed all backups are considered, because a member that has not seen the newest
+  // backup yet cannot rule it out.
   const current = checks.filter(({ backupCount }) => (backupCount ?? 0) >= (listed?.length ?? 1));
   if (seeing.length > 0 || current.length === 0) return "the backups and their WAL are not checked yet";
   const isMarked = snapshot.state.jobs?.rehearsal?.faults?.some(({ isProven }) => isProven) === true;
@@ -135,7 +151,10 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
     : "no backup leads to the current timeline. Run 'guacamole backup create'";
 }
 
-/** Null: all that the archive has taken was returned. */
+/**
+ * Explains which WAL is missing or not verified yet. Returns null if `restore_command` has returned every
+ * needed file.
+ */
 function lackOf(name: string, { missing, neededCount, returnedCount }: RestoreVerdict): string | null {
   if (missing !== null)
     return `restore_command does not return ${missing.wal} on ${missing.member} (${missing.why})`;
@@ -147,7 +166,10 @@ function replacedSentence(atMs: number): string {
   return `Times before the restore or data loss at ${toSecond(atMs)} are not checked.`;
 }
 
-/** Below feature level 6 only the record of the failover tells of a restore. Null: there was none. */
+/**
+ * Returns when a restore or an accepted data loss last replaced the cluster's history, or null if that never
+ * happened. Below feature level 6, only the record of the failover shows a restore.
+ */
 function lastReplacementMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
   const restore = failovers.findLast(({ loss }) => loss === RESTORED_LOSS);
   const afterMs = restore?.phases.find(({ phase }) => phase === "appointed")?.afterMs ?? 0;

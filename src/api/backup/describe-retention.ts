@@ -1,4 +1,7 @@
-/** The warnings of the retention. The leader finds them (`agent/backup/retention-loop.ts`). */
+/**
+ * Turns the retention's problems into warnings. The leader detects those problems
+ * (`agent/backup/retention-loop.ts`).
+ */
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 

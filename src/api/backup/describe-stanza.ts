@@ -1,3 +1,4 @@
+/** Describes the state of pgBackRest's stanza for `guacamole status`, from the members' statuses. */
 import { PLAIN_PGBACKREST, quoted, stanzaToolIn } from "../../cluster/backup/archive-setting.ts";
 import type { StanzaStatus } from "../../cluster/backup/backup-tool.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -11,7 +12,7 @@ const HINTS: Readonly<Record<NonNullable<StanzaStatus["reason"]>, (call: string)
     `Mount the same repository on every host. If you want a new, empty repository instead, run '${call} --pg1-path=DATA-DIR --no-online stanza-create' as PostgreSQL's system user, and then 'guacamole backup create'.`,
 };
 
-/** The primary or the standby leader has not reported yet whether the spec's stanza can be used. */
+/** Checks whether the primary or the standby leader has yet to report whether the spec's stanza is usable. */
 export function isStanzaPending(snapshot: ClusterSnapshot): boolean {
   const { spec, reign, following } = snapshot.state;
   const [wanted, id] = [stanzaToolIn(spec)?.stanza, following?.headId ?? reign?.primaryId];
@@ -20,7 +21,10 @@ export function isStanzaPending(snapshot: ClusterSnapshot): boolean {
   return seen?.name !== wanted || seen.state === "pending";
 }
 
-/** One warning for all members that have the same trouble with pgBackRest's stanza. */
+/**
+ * Returns one warning for each problem with pgBackRest's stanza, which names all members that have that
+ * problem.
+ */
 export function describeStanzaTroubles(snapshot: ClusterSnapshot): Warning[] {
   const troubles = snapshot.state.members.flatMap(({ id, name: member }) => {
     const stanza = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.stanza;

@@ -1,4 +1,7 @@
-/** Warns if scheduled backups would not bring the cluster back: they lack its state. */
+/**
+ * Warns if scheduled backups could not bring the cluster back after the loss of all hosts, because they lack
+ * the encrypted cluster state.
+ */
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -19,7 +22,8 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
         hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
       },
     ];
-  // The storage says what a backup has: a tool may leave the file out.
+  // The listing of the storage decides what a backup contains, because a backup tool may exclude the state
+  // file.
   const [newest] = checksOf(snapshot).sort((a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0));
   const isListed = (newest?.newestBackupAtMs ?? -1) >= (jobs?.backup?.succeeded?.startedAtMs ?? 0);
   if (newest === undefined || !isListed || newest.stateKeys?.some((id) => keyIds.includes(id))) return [];

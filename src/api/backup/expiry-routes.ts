@@ -1,4 +1,7 @@
-/** What the retention keeps and removes. The Raft leader answers, since it does the removals. */
+/**
+ * The routes that show and run the removal of expired backups and WAL. The Raft leader answers them, because
+ * it runs the removals.
+ */
 import { type Static, t } from "elysia";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";

@@ -1,4 +1,4 @@
-/** A new cluster from a backup. */
+/** The API's schemas for disaster recovery, which creates a new cluster from a backup. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { KEYS_MAX } from "../../cluster/backup/state-keys.ts";

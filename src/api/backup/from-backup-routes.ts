@@ -1,4 +1,7 @@
-/** A new cluster from a backup, on a host that belongs to none. Like `form`, only over the Unix socket. */
+/**
+ * The routes that create a new cluster from a backup, on a host that belongs to no cluster. Like `guacamole
+ * form`, they work only over the Unix socket.
+ */
 import { t } from "elysia";
 import { action, plain } from "../http/endpoint.ts";
 import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";

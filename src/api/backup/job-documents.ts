@@ -1,4 +1,4 @@
-/** The last and the next backup or rehearsal. */
+/** The API's schemas for the last results and the next scheduled time of backups and restore tests. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { instant, orNull } from "../http/schema.ts";

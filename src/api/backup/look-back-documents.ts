@@ -1,4 +1,4 @@
-/** Searches of the WAL, and temporary copies of the data at an earlier time. */
+/** The API's schemas for searches of the WAL, and for temporary copies of the data at an earlier time. */
 import { t } from "elysia";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { line, RestoreRequestSchema } from "./restore-documents.ts";

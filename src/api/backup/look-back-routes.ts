@@ -1,4 +1,7 @@
-/** Brings a table back while the cluster goes on: a search finds the mistake in the WAL, and a copy has the data from just before it. */
+/**
+ * The routes that bring a table back while the cluster keeps running. A search finds the mistaken transaction
+ * in the WAL, and a temporary copy has the data from just before that transaction.
+ */
 
 import { t } from "elysia";
 import { isBackupOf } from "../../cluster/backup/backup.ts";
@@ -117,7 +120,10 @@ export const lookBackRoutes = [
   }),
 ];
 
-/** Work that no operation shows could be left behind unnoticed, so it is refused without one. */
+/**
+ * Returns the function that starts a search or a temporary copy on a member's host. That function refuses if
+ * no operation was recorded, because the work could then be left behind unnoticed.
+ */
 function begin(
   { ports, reply }: Pick<Call, "ports" | "reply">,
   member: Member,

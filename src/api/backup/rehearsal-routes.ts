@@ -1,3 +1,4 @@
+/** The route that starts a restore test, which the API calls a rehearsal. */
 import { t } from "elysia";
 import { memberName } from "../../cluster/state.ts";
 import { planRehearsal } from "../../job-launch/plan-rehearsal.ts";
@@ -37,7 +38,7 @@ export const rehearsalRoutes = [
     answers: { 202: BegunRehearsalSchema },
     operationKind: "rehearsal",
     async plan({ ports, snapshot, state, body }) {
-      // One runs at a time, on whichever member.
+      // Only one restore test runs at a time in the whole cluster, so this check can name any member.
       requireAdmitted(state, { kind: "rehearsal", memberId: snapshot.selfId, phase: "starting" });
       const named = body.member === undefined ? undefined : namedMember(state, body.member);
       const { member, backup, begin } = granted(

@@ -1,4 +1,4 @@
-/** Restores of PostgreSQL's data to an earlier time. */
+/** The API's schemas for restoring PostgreSQL's data to an earlier time. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, memberName, ONE_LINE, orNull } from "../http/schema.ts";

@@ -1,4 +1,7 @@
-/** Turns what an operator asks for into the request for one standby: with the history, the backup and the end that the cluster knows. */
+/**
+ * Turns an operator's restore request into the request for one standby. It adds what the cluster knows: the
+ * timeline history, the backup to use, and the end of the archive.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
@@ -34,15 +37,17 @@ import type { RestoreRequestSchema } from "./restore-documents.ts";
 
 type Body = Static<typeof RestoreRequestSchema>;
 
-/** The hosts' clocks may differ by this much. */
+/** The difference between the hosts' clocks that is tolerated when a target time lies in the future. */
 const SKEW_MS = 5_000;
 
 /**
- * Changes nothing.
+ * Validates a restore request, and chooses the host and the backup. Planning changes nothing.
  *
- * @param hosts the best comes first. Absent: the standbys that could become primary.
- * @returns also the size of the backup, or 0 for one that the request names.
- * @throws {ApiProblem} 422 for a request that is wrong, 409 for one that the cluster cannot meet.
+ * @param hosts the candidate hosts, best first. If absent, the candidates are the standbys that could become
+ * primary.
+ * @returns the member, its request, and the size of the backup. The size is 0 if the operator has supplied
+ * the backup.
+ * @throws {ApiProblem} 422 for an invalid request, 409 for a request that the cluster cannot meet.
  */
 export async function planRestore(
   ports: ApiPorts,
@@ -70,7 +75,11 @@ export async function planRestore(
   return { member, restore, bytes: backup?.bytes ?? 0 };
 }
 
-/** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */
+/**
+ * Has the primary archive its current WAL. For the target `latest`, the result then also says where the
+ * archive ends.
+ * @throws {ApiProblem} 409 if the target needs WAL that is not archived.
+ */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
   const { lastWal, endLsn, lack, isEndUnknown } = await archiveNow(dispatcherOf(ports));
   if (restore.target.kind !== "latest") return restore;
@@ -91,6 +100,7 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
   );
 }
 
+/** Validates and parses the recovery target of a request. @throws {ApiProblem} 422 */
 export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
   if ([to, toLsn, toName, latest].filter((each) => each !== undefined).length !== 1)
     throw invalidInput("Give exactly one recovery target: to, toLsn, toName or latest.");
@@ -114,7 +124,7 @@ export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs:
   return { kind: "time", value, atMs: at.value };
 }
 
-/** The best first. */
+/** Returns the named member, or else the standbys that can run a restore, best first. */
 async function standbysFor(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -137,7 +147,7 @@ async function standbysFor(
   );
 }
 
-/** @throws {ApiProblem} 409 */
+/** Returns the member unless it is the primary. @throws {ApiProblem} 409 */
 export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Member {
   if (state.reign?.primaryId !== member.id) return member;
   throw conflict(

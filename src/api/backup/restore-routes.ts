@@ -1,7 +1,8 @@
 /**
- * PostgreSQL's data goes back to an earlier time, and the group of members stays. A standby recovers a backup beside its data; once a person
- * has seen what it reached, the cluster takes it over as with any accepted loss (`roadmap/0002-failover.md`), and the others are cloned from
- * it.
+ * The routes for point-in-time recovery. PostgreSQL's data goes back to an earlier time, while the Raft group
+ * and its members stay. A standby first recovers a backup into a directory beside its data. Once a person has
+ * seen where recovery ended, the cluster switches to that data as with any accepted data loss
+ * (`roadmap/0002-failover.md`), and the other members are cloned from it.
  */
 
 import { t } from "elysia";
@@ -28,7 +29,7 @@ import {
 } from "./restore-documents.ts";
 import { planRestore, requireNoPrimary, withArchiveEnd } from "./restore-request.ts";
 
-/** From this feature level on every member knows restored data. */
+/** The feature level from which every member can handle restored data. */
 const LEVEL = 5;
 const NOT_COMPARED =
   "guacamole 0.3.0 recovered this backup; that release follows the newest timeline, and does not check that the target was reached";
@@ -81,7 +82,8 @@ export const restoreRoutes = [
     plan({ ports, caller, snapshot, state, body, onChange }) {
       requireLevel(snapshot);
       const member = namedMember(state, body.member);
-      // A former primary may have it, if somebody put it there.
+      // Only a running primary is refused. The member that the cluster state names as primary may have
+      // restored data, if somebody put it there by hand.
       if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
       requireReign(snapshot, "to replace");
       return {
@@ -113,7 +115,10 @@ export const restoreRoutes = [
   }),
 ];
 
-/** A member's restore comes before its temporary copy. @param withOutput the caller is an `admin`. */
+/**
+ * Describes the restore and the temporary copy of each member, in that order.
+ * @param withOutput true if the caller is an `admin`, who may read the output of commands.
+ */
 export async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
   const { state } = readSnapshot(ports);
   const members = state.members.filter(({ kind }) => kind === "data");
@@ -128,7 +133,10 @@ export async function describeAll(ports: ApiPorts, withOutput: boolean): Promise
   return (await Promise.all(members.map(describe))).flat();
 }
 
-/** A copy that was closed has no entry, and neither has a search. Only an `admin` reads the names in the instructions. */
+/**
+ * Describes a member's temporary copy. A closed copy has no entry, and neither has a search. Only an `admin`
+ * gets the instructions, because they contain names of database objects.
+ */
 function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin: boolean): RestoreDocument[] {
   const { operationId: operation, phase, message, target, instructions } = report;
   if (target === undefined || phase === "succeeded") return [];
@@ -154,7 +162,10 @@ function describeCopy({ name: member }: Member, report: LookBackReport, isAdmin:
   ];
 }
 
-/** The answer to a repeated request. @param operationId of the recovery that is meant; null: any. */
+/**
+ * Returns the answer to a repeated request.
+ * @param operationId the operation of the restore that is meant, or null for any restore on that member.
+ */
 async function describeAgain(
   ports: ApiPorts,
   memberId: Member["id"],
@@ -170,7 +181,10 @@ async function describeAgain(
   );
 }
 
-/** A command may contain a key, so only its presence is recorded. */
+/**
+ * Summarizes a restore request for its operation. A fetch command may contain a secret key, so only the fact
+ * that there is a command is recorded.
+ */
 export function detailOf({ target, source, history }: RestoreRequest): string {
   const to = target.kind === "latest" ? "to the end of the archive" : `to ${target.kind} ${target.value}`;
   const on = history === undefined ? "" : ` on timeline ${history.timeline}`;

@@ -1,4 +1,7 @@
-/** Encrypts the cluster state for the owner's public keys: a JWE (RFC 7516) with X25519 and AES-256-GCM. No host has a key that opens it. */
+/**
+ * Encrypts the cluster state for the owner's public keys, as a JWE (RFC 7516) with X25519 and AES-256-GCM. No
+ * host has a key that decrypts it.
+ */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { exportJWK, GeneralEncrypt, type GeneralJWE, generalDecrypt, generateKeyPair, importJWK } from "jose";
 import { messageOf } from "../../base/message-of.ts";
@@ -10,30 +13,34 @@ const ALGORITHM = "ECDH-ES+A256KW";
 const ENCRYPTION = "A256GCM";
 const CURVE = { kty: "OKP", crv: "X25519" } as const;
 const SECRET_PREFIX = "gcm_backup_secret.";
-/** It has the public half first. */
+/** The text form of a secret key: the prefix, the public half and the private half. */
 export const SECRET_KEY = /^gcm_backup_secret\.([0-9a-f]{64})\.([0-9a-f]{64})$/;
-/** A forged file must not fill the memory. */
+/** The limit on the decompressed state, so that a forged file cannot exhaust the memory. */
 const STATE_BYTES_MAX = 256 * 2 ** 20;
 
 export interface OpenedState {
-  /** As `guacamole backup-state` saves it. */
+  /** The cluster state, in the format that `guacamole backup-state` saves. */
   readonly snapshot: Uint8Array;
+  /** When the state was encrypted, by the wall clock. */
   readonly sealedAtMs: number;
 }
 
-/** @returns the secret key, as text. */
+/** Generates a key pair. @returns the secret key in its text form, which includes the public half. */
 export async function createSecretKey(): Promise<string> {
   const { privateKey } = await generateKeyPair(ALGORITHM, { crv: CURVE.crv, extractable: true });
   const { x = "", d = "" } = await exportJWK(privateKey);
   return `${SECRET_PREFIX}${[x, d].map((part) => Buffer.from(part, "base64url").toString("hex")).join(".")}`;
 }
 
-/** As it stands in the spec. */
+/** Returns the public half of a secret key, in the form that the spec has. */
 export function publicKeyOf(secretKey: string): string {
   return `${PUBLIC_KEY_PREFIX}${SECRET_KEY.exec(secretKey)?.[1]}`;
 }
 
-/** Each of the keys opens it alone. @throws {Error} for a key that is no point of the curve. */
+/**
+ * Encrypts the state so that any one of the keys can decrypt it.
+ * @throws {Error} for a key that is not a point on the curve.
+ */
 export async function sealState(
   { snapshot, sealedAtMs }: OpenedState,
   publicKeys: readonly string[],
@@ -48,7 +55,10 @@ export async function sealState(
   return { keyIds: publicKeys.map(keyIdOf), text: JSON.stringify(await sealing.encrypt()) };
 }
 
-/** The error is the library's: the key is another, or the file is damaged. */
+/**
+ * Decrypts the state. An error is the library's message, and means that the key is the wrong one or that the
+ * file is damaged.
+ */
 export async function openState(text: string, secretKey: string): Promise<Result<OpenedState, string>> {
   const [, x = "", d = ""] = SECRET_KEY.exec(secretKey) ?? [];
   try {
@@ -64,7 +74,10 @@ export async function openState(text: string, secretKey: string): Promise<Result
   }
 }
 
-/** Whether its two halves belong together. A key that was typed from paper may have a wrong digit. */
+/**
+ * Checks whether the public and the private half of a secret key belong together. A key that was typed in
+ * from paper may have a wrong digit.
+ */
 export async function isWholeKey(secretKey: string): Promise<boolean> {
   const sealed = await sealState({ snapshot: new Uint8Array(), sealedAtMs: 0 }, [
     publicKeyOf(secretKey),

@@ -1,4 +1,4 @@
-/** The public keys for which each backup has the cluster state. */
+/** The routes that manage the public keys for which each backup encrypts the cluster state. */
 import { t } from "elysia";
 import { KEYS_MAX, keyIdOf } from "../../cluster/backup/state-keys.ts";
 import type { ClusterState } from "../../cluster/state.ts";

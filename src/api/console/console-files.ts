@@ -1,4 +1,7 @@
-/** The console as browsers get it. This module is loaded at the first request for it. */
+/**
+ * The console's HTML, script and style sheet, as they are served to browsers. This module is loaded at the
+ * first request for one of them.
+ */
 import { bundleConsole } from "./bundle-console.ts" with { type: "macro" };
 
 export const PAGE = `<!doctype html>

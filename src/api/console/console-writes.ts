@@ -1,4 +1,7 @@
-/** The only writes that accept a ticket. The browser imports this file, so it imports nothing. */
+/**
+ * The only writes that accept a console ticket. The browser's code imports this file, so this file must
+ * import nothing.
+ */
 export const CONSOLE_WRITES = [
   "POST /v1/switchover",
   "DELETE /v1/switchover",

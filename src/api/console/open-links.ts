@@ -1,7 +1,11 @@
+/** Stores the console's one-time sign-in links, in the memory of the member that created them. */
 import { hashSecret } from "../http/credential.ts";
 import type { Grant } from "./session.ts";
 
-/** People have to get past the browser's warning about the certificate first. */
+/**
+ * How long a link is valid. It is several minutes because people first have to get past the browser's warning
+ * about the certificate.
+ */
 export const LINK_MS = 5 * 60_000;
 export const LINKS_MAX = 1_000;
 export const LINKS_PER_CALLER_MAX = 20;
@@ -12,17 +16,23 @@ export function formatCode(member: string, secret: string): string {
   return `gcm_link.${member}.${secret}`;
 }
 
-/** The name of the member that made the code, if the code is genuine. */
+/**
+ * Returns the name of the member that a code claims to come from, or null if the code is malformed. The code
+ * is not verified.
+ */
 export function makerOf(code: string): string | null {
   return CODE.exec(code)?.[1] ?? null;
 }
 
-/** The links that this member has made and nobody has used. Times are of the monotonic clock. */
+/** The unused sign-in links that this member has created. All times are from the monotonic clock. */
 export class OpenLinks {
-  /** By the code's hash, oldest first. */
+  /** The links by the hash of their code, oldest first. */
   readonly #links = new Map<string, { readonly grant: Grant; readonly untilMs: number }>();
 
-  /** A caller with too many links loses the oldest of them. False: there is no room. */
+  /**
+   * Stores a link. If its caller already has the maximum number of links, the oldest of them is dropped.
+   * @returns false if the member has `LINKS_MAX` links already.
+   */
   add(code: string, grant: Grant, nowMs: number): boolean {
     for (const [hash, { untilMs }] of this.#links) if (nowMs >= untilMs) this.#links.delete(hash);
     const own = [...this.#links].filter(([, link]) => link.grant.by === grant.by);
@@ -33,7 +43,7 @@ export class OpenLinks {
     return true;
   }
 
-  /** Uses the code up. Null: it is wrong, used or too old. */
+  /** Consumes a code and returns its grant. Returns null if the code is wrong, already used or expired. */
   take(code: string, nowMs: number): Grant | null {
     const hash = hashSecret(code);
     const link = this.#links.get(hash);

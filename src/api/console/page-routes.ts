@@ -1,7 +1,10 @@
 import { plain } from "../http/endpoint.ts";
 import { strictPage } from "../http/page.ts";
 
-/** The console's own files. They are the same for every cluster, so they need no token. */
+/**
+ * The routes that serve the console's static files. The files are the same for every cluster, so they need no
+ * token.
+ */
 export const consolePageRoutes = [
   file("/console", "PAGE", "text/html"),
   file("/console/", "PAGE", "text/html"),

@@ -23,11 +23,16 @@ import { SIGN_IN_HINT, type TicketGate } from "./ticket-gate.ts";
 export const SIGN_INS_PER_HOUR_MAX = 60;
 const HOUR_MS = 3_600_000;
 
-/** Signing in to the console, and out. Only signing everybody out needs a majority. */
+/**
+ * The routes for signing in to the console and out of it. Only signing everybody out needs a Raft majority.
+ */
 export function sessionRoutes(tickets: TicketGate) {
   const links = new OpenLinks();
   const limit = new SignInLimit();
-  /** @throws {ApiProblem} 429 above the limit. */
+  /**
+   * Returns the rights for a new link or session.
+   * @throws {ApiProblem} 429 if a caller without the scope `operator` has exceeded the hourly limit.
+   */
   function grantFor(caller: Caller, ports: ApiPorts, isReadOnly: boolean): Grant {
     const waitMs = mayDo(caller.scopes, "operator") ? null : limit.note(caller.by, ports.clock.nowMs());
     if (waitMs !== null) throw tooManySignIns(waitMs);
@@ -121,14 +126,17 @@ function signIn(grant: Grant, ports: ApiPorts): Session {
   return beginSession(requireValid(grant, ports), ports.newId(), ports.clock.wallMs());
 }
 
-/** @throws {ApiProblem} 401 if the credential behind the rights no longer holds. */
+/**
+ * Returns the grant if it is still valid.
+ * @throws {ApiProblem} 401 if the credential behind the grant is no longer valid.
+ */
 function requireValid(grant: Grant, ports: ApiPorts): Grant {
   const why = whyEnded(grant, readSnapshot(ports).state, ports.clock.wallMs());
   if (why === null) return grant;
   throw unauthorized("session-ended", `The session cannot begin: ${why}.`, SIGN_IN_HINT);
 }
 
-/** With a new ticket. */
+/** Describes a session, and issues a new ticket for it. */
 function describeSession(session: Session, ports: ApiPorts): SessionDocument {
   const { by, name, scope, endsAtMs } = session;
   const ticket = ticketOf(session, ports.clock.wallMs());
@@ -142,7 +150,7 @@ function describeSession(session: Session, ports: ApiPorts): SessionDocument {
   };
 }
 
-/** @throws {ApiProblem} 403 for a caller without a ticket. */
+/** Returns the caller's console session. @throws {ApiProblem} 403 if the request has no ticket. */
 function sessionOf({ session }: Caller): Session {
   if (session !== undefined) return session;
   throw new ApiProblem({
@@ -153,7 +161,10 @@ function sessionOf({ session }: Caller): Session {
   });
 }
 
-/** Repeats nothing of the code but the name of a member that exists. */
+/**
+ * Returns the error for a code that this member does not know. The message quotes nothing from the code
+ * except the name of an existing member.
+ */
 function unknownLink(code: string, state: ClusterState, self: string): ApiProblem {
   const maker = memberByName(state, makerOf(code) ?? self);
   if (maker === undefined || maker.name === self) {
@@ -186,7 +197,10 @@ function tooManyLinks(): ApiProblem {
   );
 }
 
-/** What a caller passes on to the console: its own rights, and never more than those of `operator`. */
+/**
+ * Returns the rights that a caller passes on to a console session: the caller's own rights, but never more
+ * than those of `operator`.
+ */
 export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean): Grant {
   const { by, scopes, name = null, vouched } = caller;
   const scope = !isReadOnly && mayDo(scopes, "operator") ? "operator" : "viewer";
@@ -216,14 +230,17 @@ export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean
 }
 
 /**
- * Counts the links and sign-ins of callers who could otherwise write nothing to the audit trail. The trail has a limit,
- * so they could push out its older entries.
+ * Limits the links and sign-ins of callers who could otherwise write nothing to the audit trail. The trail
+ * has a maximum size, so without this limit they could push out its older entries.
  */
 class SignInLimit {
-  /** By caller, oldest hour first. */
+  /** The current one-hour window of each caller, oldest first. */
   readonly #hours = new Map<string, { count: number; readonly untilMs: number }>();
 
-  /** Counts one more. @returns how long the caller has to wait, by the monotonic clock. Null: not at all. */
+  /**
+   * Counts one more link or sign-in. Times are from the monotonic clock.
+   * @returns how long the caller has to wait, or null if the caller is within the limit.
+   */
   note(by: string, nowMs: number): number | null {
     for (const [each, { untilMs }] of this.#hours) {
       if (nowMs < untilMs) break;

@@ -1,24 +1,29 @@
-/** What a session of the console may do, and when it ends. No member stores it: it is in its tickets. */
+/**
+ * Defines what a console session may do, and when it ends. No member stores a session: its tickets contain
+ * it.
+ */
 import { hashJson } from "../../base/json-hash.ts";
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
 export const SESSION_MS = 12 * 3_600_000;
 
-/** The rights that a caller passes on to a link or a session, and what they depend on. */
+/**
+ * The rights that a caller passes on to a sign-in link or a session, and the facts on which they stay valid.
+ */
 export interface Grant {
-  /** See `Caller.by`. */
+  /** The id of the caller. See `Caller.by`. */
   readonly by: string;
   readonly name: string | null;
   readonly scope: "viewer" | "operator";
   readonly credential:
     | { readonly kind: "socket" | "token" }
     | { readonly kind: "identity"; readonly settings: string; readonly generation: number };
-  /** By the wall clock: the end of the credential, or of the session. Null: there is none. */
+  /** When the credential or the session expires, by the wall clock. Null if it does not expire. */
   readonly endsAtMs: number | null;
-  /** That of the cluster state when the rights were given. */
+  /** The cluster state's `signOutAllCount` when the rights were granted. */
   readonly signOutAllCount: number;
-  /** Names the CA of that time. */
+  /** The hash of the cluster's CA certificate when the rights were granted. */
   readonly authority: string;
 }
 
@@ -35,10 +40,13 @@ export function beginSession(grant: Grant, id: string, wallMs: number): Session 
   };
 }
 
-/** Why the rights no longer hold, as a clause. Null: they do, as far as this state knows. */
+/**
+ * Returns why the grant is no longer valid, as a clause, or null if it is valid according to this cluster
+ * state.
+ */
 export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): string | null {
   const { by, credential, endsAtMs, signOutAllCount } = grant;
-  // A higher count comes from a member that is ahead of this one.
+  // A grant with a higher count is valid: it comes from a member whose state is ahead of this member's.
   if (signOutAllCount < (state.signOutAllCount ?? 0)) return "an administrator has signed everybody out";
   if (credential.kind === "token") {
     const token = state.tokens.find(({ id }) => id === by);
@@ -55,12 +63,15 @@ export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): str
   return endsAtMs !== null && wallMs >= endsAtMs ? "it has reached its time limit" : null;
 }
 
-/** As in `Grant`. */
+/** Returns the hash of the cluster's CA certificate, as stored in `Grant.authority`. */
 export function authorityOf({ authority }: ClusterState): string {
   return hashJson(authority.certificatePem);
 }
 
-/** A change that was undone has ended the session too. */
+/**
+ * Checks whether the spec's `identity` section has changed since a generation. Even a change that was undone
+ * afterwards ends the session.
+ */
 function wasIdentityChanged({ specHistory = [] }: ClusterState, since: number): boolean {
   return specHistory.some(
     ({ generation, changes }) => generation > since && changes.some(({ path }) => path[0] === "identity"),

@@ -12,17 +12,21 @@ export const SIGN_IN_HINT = "Run 'guacamole console' for a new link.";
 
 const WRITES: ReadonlySet<string> = new Set(CONSOLE_WRITES);
 
-/** Authenticates callers by a ticket of the console, from this member's own copy of the cluster state. */
+/** Authenticates callers by their console ticket, using only this member's copy of the cluster state. */
 export class TicketGate {
   readonly #ports: ApiPorts;
-  /** Sign-outs that are not known to be committed. */
+  /** The sign-outs that this member has received, but that are not known to be committed to the Raft log. */
   #signedOutHere: readonly SignedOut[] = [];
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
   }
 
-  /** @throws {ApiProblem} 401 for a ticket that is not genuine, has expired, or whose session has ended. */
+  /**
+   * Returns the caller that a ticket belongs to.
+   * @throws {ApiProblem} 401 if the ticket is not genuine, has expired, or belongs to a session that has
+   * ended.
+   */
   callerBy(text: string): Caller {
     const state = this.#ports.consensus()?.state;
     const ticket = state === undefined ? null : parseTicket(text, state);
@@ -48,7 +52,10 @@ export class TicketGate {
     return { by, scopes: [scope], session, ...(name === null ? {} : { name }) };
   }
 
-  /** Refuses the session's tickets on this member. False: there is no room to remember it. */
+  /**
+   * Makes this member refuse the session's tickets.
+   * @returns false if the local list of sign-outs is full.
+   */
   signOutHere({ id, by, endsAtMs }: Session): boolean {
     const list = withSignedOut(this.#signedOutHere, { id, by, endsAtMs }, this.#ports.clock.wallMs());
     this.#signedOutHere = list ?? this.#signedOutHere;
@@ -60,11 +67,15 @@ export class TicketGate {
   }
 }
 
-/** @throws {ApiProblem} 403 unless a ticket of this caller opens the endpoint. */
+/**
+ * Checks that a caller with a console ticket may use the endpoint.
+ * @throws {ApiProblem} 403 if the endpoint is not open to tickets, or the session's scope is too low.
+ */
 export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, { headers }: Request): void {
   const { route, scope: need, produces } = endpoint;
   if (need === "none" || need === "local") return;
-  // A stream is checked only when it is opened, and would outlive a revocation.
+  // Event streams are refused, because a stream is authorized only when it is opened and would outlive a
+  // revocation.
   const isStream = produces === "text/event-stream" && headers.get("accept")?.includes(produces) === true;
   const isListed = route.startsWith("GET ") ? !isStream : WRITES.has(route);
   if (!isListed || !mayDo(["operator"], need)) {

@@ -1,4 +1,7 @@
-/** A ticket is a session with an expiry, signed so that every member can check it alone. */
+/**
+ * A ticket is the bearer token of a console session. It contains the session and an expiry, and is signed so
+ * that every member can verify it without asking another.
+ */
 import { parseJson } from "../../base/nesting.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { hasSeal, sealOf } from "../http/seal.ts";
@@ -8,14 +11,14 @@ export const TICKET_MS = 15 * 60_000;
 
 export interface Ticket {
   readonly session: Session;
-  /** By the wall clock. */
+  /** When the ticket expires, by the wall clock. */
   readonly expiresAtMs: number;
 }
 
 const PREFIX = "gcm_ticket.";
 const TICKET = /^gcm_ticket\.([\w-]+)\.([0-9a-f]{32})$/;
 
-/** Whether a bearer token claims to be a ticket. */
+/** Checks whether a bearer token has the prefix of a ticket, without verifying it. */
 export function isTicket(bearer: string): boolean {
   return bearer.startsWith(PREFIX);
 }
@@ -29,14 +32,21 @@ export function formatTicket(ticket: Ticket, state: ClusterState): string {
   return `${PREFIX}${content}.${sealOf("console-ticket", signed(content, state), state.authority.privateKeyPem)}`;
 }
 
-/** Null: this cluster has not signed it with its present CA. */
+/**
+ * Verifies and decodes a ticket. Returns null unless this cluster has signed it with the key of its current
+ * CA.
+ */
 export function parseTicket(text: string, state: ClusterState): Ticket | null {
   const [, content = "", seal = ""] = TICKET.exec(text) ?? [];
   if (!hasSeal(seal, "console-ticket", signed(content, state), state.authority.privateKeyPem)) return null;
   return parseJson(Buffer.from(content, "base64url").toString()) as Ticket;
 }
 
-/** A recovered cluster keeps the CA, but may have lost revocations. It has a new id. */
+/**
+ * Returns the text that a ticket's signature covers. It includes the cluster's id, so that a recovery
+ * invalidates all tickets: a recovered cluster keeps the CA and may have lost revocations, but it has a new
+ * id.
+ */
 function signed(content: string, { clusterId }: ClusterState): string {
   return `${clusterId}\n${content}`;
 }

@@ -1,4 +1,7 @@
-/** What would happen if members were lost, and the loss that a person could accept. */
+/**
+ * Builds the API's explanation of what would happen if members were lost, including the data loss that an
+ * operator could accept to let a held failover proceed.
+ */
 
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
@@ -28,7 +31,7 @@ import { describeWarnings } from "../status/warnings.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
 
-/** How long a person may accept a loss after it was shown. */
+/** For how long an operator can accept a data loss after it was shown. */
 const OFFER_MS = 300_000;
 
 export function describeExplanation(
@@ -39,7 +42,8 @@ export function describeExplanation(
   const { reign } = snapshot.state;
   const explained = explainOf(snapshot, lostIds);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
-  // Without a majority no setting can be changed, so nothing else ends the wait.
+  // Without a Raft majority no setting can be changed, so the only remedy for waiting commits is to restore
+  // the majority.
   const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
   const usual = cause === null ? null : wayOutOf(cause, explained.offer !== null);
   const isPresent = lostIds.length === 0;
@@ -88,6 +92,10 @@ export function describeExplanation(
   };
 }
 
+/**
+ * Predicts the effect of losing these members, and corrects the prediction if the cluster already accepts no
+ * writes.
+ */
 function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
   const usual = withUnguarded(snapshot, explain(snapshot, lostIds));
   const isBlocked = lostIds.length > 0 && lacksStandbys(snapshot, usual.cohort, lostIds);
@@ -96,7 +104,7 @@ function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): Exp
   const { reign, switchover } = snapshot.state;
   if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
     return explained;
-  // Writes that have stopped do not continue, whichever other members are lost.
+  // Writes have already stopped, so they do not continue, whichever other members are lost.
   const isDown = switchover === null && seenPrimary(snapshot) === null;
   const without = isDown ? explain(snapshot, [...lostIds, reign.primaryId]) : null;
   if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
@@ -104,13 +112,16 @@ function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): Exp
   return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
 }
 
-/** The rules for a failover know nothing of commits that wait for no standby. */
+/**
+ * Adds the possible loss of commits for which `synchronous_commit` is lowered. They wait for no standby, so
+ * the rules of a failover do not cover them.
+ */
 function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): ExplainedLoss {
   if (explained.outcome !== "failover" || explained.loss !== null) return explained;
   return { ...explained, loss: unguardedLoss(seenPrimary(snapshot)) };
 }
 
-/** Why a primary that is down is not replaced, whatever the standbys have. */
+/** The reasons for which a primary that is down is not replaced, whatever WAL the standbys have. */
 const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
 function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
@@ -188,8 +199,8 @@ function describeOffer(
 }
 
 /**
- * A warning if the old primary may continue to acknowledge writes: it needs no standby for that, and has not
- * confirmed its end. Otherwise nothing.
+ * Returns a warning if the old primary may still acknowledge writes, because it needs neither a standby nor a
+ * lease for that, and has not pledged. Returns an empty string otherwise.
  */
 function mayGoOn(snapshot: ClusterSnapshot, reign: Reign): string {
   const isAlone = rulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);

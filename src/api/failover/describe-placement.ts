@@ -1,4 +1,4 @@
-/** The warnings about the primary's preferred zone. */
+/** Builds the warnings about the primary's preferred zone and about the automatic failback to it. */
 
 import { formatDuration } from "../../base/duration.ts";
 import type { PlacementSpec } from "../../cluster/failover/placement.ts";

@@ -1,7 +1,10 @@
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** The repair of a primary whose WAL files have vanished usually takes a moment, but a checkpoint can take long, or fail for good. */
+/**
+ * Warns of each primary whose vanished WAL files are not repaired yet. The repair usually takes only a
+ * moment, but its checkpoint can take long, or keep failing.
+ */
 export function describeVanishedWal(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }): Warning[] => {
     const status = statusOf(snapshot, id);

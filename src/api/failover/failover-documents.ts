@@ -1,4 +1,7 @@
-/** Schemas of failovers, and of what would happen if members were lost. */
+/**
+ * The API's schemas for the failover history, for manual failovers, and for the prediction of what would
+ * happen if members were lost.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

@@ -28,7 +28,10 @@ import {
 import { lookUpFacts } from "./look-up-price.ts";
 import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 
-/** The history of the primary, what would happen if members were lost, and manual failovers. */
+/**
+ * Declares the endpoints for the failover history, for predicting the loss of members, and for manual
+ * failovers.
+ */
 export function failoverRoutes() {
   return [
     read("GET /v1/history", {
@@ -87,7 +90,10 @@ export function failoverRoutes() {
   ];
 }
 
-/** A program that polls gets the same facts for this long. */
+/**
+ * How long the facts about a switchover's impact are cached, so that a program that polls does not cause new
+ * queries each time.
+ */
 const FACTS_KEPT_MS = 3_000;
 
 async function describeSwitchover(
@@ -108,7 +114,10 @@ async function describeSwitchover(
   };
 }
 
-/** Ends the primary's epoch. @throws {ApiProblem} if that would be unsafe or useless. */
+/**
+ * Returns the command for a manual failover: a fence, or the acceptance of a data loss that was offered.
+ * @throws {ApiProblem} if the failover would be unsafe or useless.
+ */
 function endEpoch(
   snapshot: ClusterSnapshot,
   { to, acceptLoss }: Static<typeof FailoverRequestSchema>,
@@ -133,7 +142,7 @@ function endEpoch(
     : stillRuns(memberName(snapshot.state, reign.primaryId), decided.error.streaming);
 }
 
-/** Adds to a refusal the loss that a person could accept to get the failover all the same. */
+/** Adds to a refusal the data loss that an operator could accept to get the failover anyway. */
 function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
   if (problem.parts.status !== 409 || ports.consensus() === null) return problem;
   const { lossOffer } = describeExplanation(readSnapshot(ports), []);
@@ -184,7 +193,7 @@ function lostMembers(
   return [...new Set([...named, ...inZone])];
 }
 
-/** @throws {ApiProblem} 422 */
+/** Parses and verifies the token of a loss offer. @throws {ApiProblem} 422 if the token is not valid. */
 function readOffer({ authority }: ClusterState, token: string): OfferedLoss {
   const read = parseLossOffer(token, authority.privateKeyPem);
   if (read.ok) return read.value;

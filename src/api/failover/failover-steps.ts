@@ -1,15 +1,22 @@
-/** The steps of a failover with their durations, for the command line and the console. */
+/** Renders the steps of a failover, their durations and its losses, for the command line and the console. */
 import { renderDuration } from "../../base/duration.ts";
 import type { FailoverDocument } from "./failover-documents.ts";
 
-/** Without its beginning, only a lower bound of the pause is known. Members of older releases send no `pauseMs`. */
+/**
+ * Renders how long writes were unavailable. If the start of the downtime is unknown (`pauseMs` is null), the
+ * result is only a lower bound. Members of older releases send no `pauseMs`, so the time is then taken from
+ * the phases.
+ */
 export function renderPause(failover: FailoverDocument): string {
   const { pauseMs } = failover;
   const knownMs = pauseMs ?? sinceFirstSign(failover, "writable");
   return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
 }
 
-/** What a change has lost besides commits, a sentence each. Empty: nothing, and that is known. */
+/**
+ * Lists what a change of primary has lost besides commits, in one sentence each.
+ * @returns an empty list if nothing else is known to be lost or in doubt, or if no successor is chosen yet.
+ */
 export function renderLost({ lost, to }: FailoverDocument): readonly string[] {
   if (to === null) return [];
   if (lost === undefined) return ["It is not known whether unlogged tables were emptied, or slots lost."];
@@ -27,7 +34,10 @@ export function renderLost({ lost, to }: FailoverDocument): readonly string[] {
   ];
 }
 
-/** The kinds of its known losses, a word each. */
+/**
+ * Returns a short label for each kind of loss that the failover is known to have caused, or may have caused
+ * in the case of commits.
+ */
 export function kindsOfLoss({ loss, lost }: FailoverDocument): readonly string[] {
   return [
     ...(loss === null ? [] : ["maybe commits"]),
@@ -36,7 +46,10 @@ export function kindsOfLoss({ loss, lost }: FailoverDocument): readonly string[]
   ];
 }
 
-/** From the first sign of the failure to the end of a phase. Null: it has not ended. */
+/**
+ * Returns the milliseconds from the first evidence of the failure to the end of a phase, or null if the phase
+ * has not ended.
+ */
 export function sinceFirstSign(failover: FailoverDocument, phase: string): number | null {
   const step = failover.phases.find((each) => each.phase === phase);
   return step === undefined ? null : step.afterMs + (failover.detectionMs ?? 0);
@@ -56,11 +69,11 @@ export interface Step {
   readonly label: string;
   readonly fromMs: number;
   readonly toMs: number;
-  /** Writes were acknowledged again before it began. */
+  /** True if the step started after commits were acknowledged again. */
   readonly isLate: boolean;
 }
 
-/** The steps, from the first sign of the failure. */
+/** Returns the steps of a failover. Their times are measured from the first evidence of the failure. */
 export function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readonly Step[] {
   const beforeMs = detectionMs ?? 0;
   const ends = [
@@ -77,12 +90,15 @@ export function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readon
   }));
 }
 
-/** A short duration. */
+/** Formats a short duration, or a dash if the duration is unknown. */
 export function renderMs(durationMs: number | null): string {
   return durationMs === null ? "-" : renderDuration(durationMs);
 }
 
-/** What an automatic failover was decided on, as a sentence. Null: it was asked for, or an older release does not say. */
+/**
+ * Says in one sentence whether an automatic failover was based on a confirmed failure or on a timeout.
+ * @returns null if an operator requested the change, or if an older release has not reported the basis.
+ */
 export function renderBasis({ basis, detectionMs }: FailoverDocument): string | null {
   if (basis == null) return null;
   const after = detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;

@@ -1,4 +1,7 @@
-/** The price of a request, with the look at its facts. */
+/**
+ * Looks up the impact of a requested change: gathers the necessary facts from the members, caches them, and
+ * describes the result.
+ */
 import { withinOr } from "../../base/within.ts";
 import { NO_FACTS, type PriceFacts } from "../../cluster/failover/price-facts.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
@@ -17,7 +20,10 @@ interface Look {
 
 const latest = new WeakMap<ApiPorts, Look>();
 
-/** A look lists the files of every database, so one that is younger than `ageMsMax` serves again. */
+/**
+ * Gathers the facts that determine the impact of a change. A lookup lists the files of every database, so the
+ * latest result is reused if it is for the same change and younger than `ageMsMax`.
+ */
 export function lookUpFacts(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -41,7 +47,7 @@ function priceBy(snapshot: ClusterSnapshot, asked: AskedChange, facts: PriceFact
   return { ...price, sentences: [moves, ...price.sentences] };
 }
 
-/** By a new look. */
+/** Returns the impact of a change, computed from newly gathered facts. */
 export async function lookUpPrice(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -54,12 +60,19 @@ export async function lookUpPrice(
   );
 }
 
-/** A command has looked before it let its user think. */
+/**
+ * Facts up to this age are reused when a change starts, because the command line has just looked them up
+ * before giving its user time to cancel.
+ */
 const THOUGHT_MS_MAX = 10_000;
-/** For so long the answer to a change that has begun waits for the look. */
+/** How long the response to a started change waits for the facts. */
 const ANSWER_MS_MAX = 250;
 
-/** Begins the look beside a change, which does not wait for it. @returns the price for the answer, unknown where the look is late. */
+/**
+ * Starts to gather the facts in parallel with a change, which does not wait for them.
+ * @returns a function that gives the impact for the response. If the facts arrive too late, the parts that
+ * depend on them are unknown.
+ */
 export function beginPrice(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -70,7 +83,10 @@ export function beginPrice(
     priceBy(snapshot, asked, await withinOr(facts, ANSWER_MS_MAX, ports.clock, () => NO_FACTS));
 }
 
-/** A sentence for each change that the cluster makes by itself from now on, with the price that it would have today. */
+/**
+ * Returns one notice for each unattended change that a new spec enables (a restart in the maintenance window,
+ * or a failback), with the impact that the change would have at present.
+ */
 export async function announceUnattended(
   ports: ApiPorts,
   before: ClusterState,
@@ -94,7 +110,11 @@ export async function announceUnattended(
   return sentences;
 }
 
-/** Differs for another zone, and when the primary has left its zone. Null: the primary does not return by itself. */
+/**
+ * Returns a key for the automatic failback. The key changes when the preferred zone changes, and when the
+ * primary leaves or enters that zone.
+ * @returns null if automatic failback is off.
+ */
 function returnOf(state: ClusterState): string | null {
   const { preferredZone, returnAfterMs } = state.spec.placement ?? {};
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);

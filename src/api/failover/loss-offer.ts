@@ -1,6 +1,7 @@
 /**
- * The token that accepts a loss of commits: it names the epoch, the member, its position and an expiry. It is signed
- * with a key that only members have, so nobody can accept a loss that was not shown, or accept it too late.
+ * The token with which an operator accepts a loss of commits. It contains the epoch, the member to promote,
+ * that member's WAL position and an expiry time. It is signed with a key that only members have, so nobody
+ * can accept a loss that was not shown, or accept it too late.
  */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
@@ -16,7 +17,10 @@ export interface OfferedLoss {
 
 const TOKEN = /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})):([0-9a-f]{32})$/;
 
-/** @param key as for `sealOf`. */
+/**
+ * Creates the signed token for an offered loss.
+ * @param key the private key of the cluster's CA, as for `sealOf`.
+ */
 export function formatLossOffer(
   { epoch, memberId, position, expiresAtMs }: OfferedLoss,
   key: string,
@@ -25,7 +29,9 @@ export function formatLossOffer(
   return `${fields}:${sealOf("loss-offer", fields, key)}`;
 }
 
-/** The error ends a sentence that starts with the token's name. */
+/**
+ * Parses a token and verifies its signature. An error is the rest of a sentence whose subject is the token.
+ */
 export function parseLossOffer(token: string, key: string): Result<OfferedLoss, string> {
   const match = TOKEN.exec(token);
   if (match === null) return err("is not a token from 'guacamole explain'");

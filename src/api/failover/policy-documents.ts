@@ -1,4 +1,4 @@
-/** Schemas of durability, failover and timing. */
+/** API schemas of the replication mode, the failover settings, the timeouts and the replication topology. */
 
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
@@ -69,7 +69,10 @@ export const DurabilitySchema = t.Union(
   },
 );
 
-/** The mode is required, other fields only if they change. */
+/**
+ * A change of the replication mode's settings. `mode` is required, and the other fields are sent only if they
+ * change.
+ */
 export const DurabilityChangeSchema = t.Union(
   [
     t.Object(
@@ -84,7 +87,7 @@ export const DurabilityChangeSchema = t.Union(
   { title: "DurabilityChange" },
 );
 
-/** What happens when the primary fails. */
+/** The settings that determine what happens when the primary fails. */
 export const FailoverPolicySchema = t.Object(
   {
     onCrash: t.Union([t.Literal("auto"), t.Literal("failover"), t.Literal("restart")], {
@@ -182,7 +185,7 @@ export const TimingSchema = t.Object(
   { ...closed, title: "Timing" },
 );
 
-/** What `pg_basebackup` takes. */
+/** The limits are those that `pg_basebackup` accepts for `--max-rate`. */
 export const cloneRateMax = t.Integer({
   minimum: 32 * 1024,
   maximum: 1024 ** 3,
@@ -272,7 +275,7 @@ export const TopologySchema = t.Object(
 
 export type TopologyDocument = Static<typeof TopologySchema>;
 
-/** By the follower's name. */
+/** Builds the schema of a map from a standby's name to its upstream. */
 export const upstreamsOf = <S extends TSchema>(upstream: S) =>
   t.Record(t.String({ maxLength: 100 }), upstream, {
     maxProperties: 1_000,

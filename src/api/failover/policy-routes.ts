@@ -37,7 +37,7 @@ import {
 } from "./policy-documents.ts";
 import { effectiveTiming, storedTiming } from "./policy-sections.ts";
 
-/** Durability, failover settings, and pauses of automatic failover. */
+/** The endpoints for the replication mode, the failover settings, and pauses of automatic failover. */
 export const policyRoutes = [
   read("GET /v1/topology", {
     scope: "viewer",
@@ -103,7 +103,10 @@ function changedTopology(state: ClusterState, change: TopologyChange): SectionVa
   };
 }
 
-/** The limit for disks goes with the patience, unless somebody has set another. */
+/**
+ * Returns the failover settings after a change. `diskStallMs` follows the heartbeat timeout, unless it was
+ * set to a value other than its default.
+ */
 function changedFailover(
   spec: ClusterSpec,
   timing: Timing,
@@ -116,7 +119,10 @@ function changedFailover(
   return { ...present, diskStallMs, ...change };
 }
 
-/** Without a zone there is no return either. @throws {ApiProblem} 422 */
+/**
+ * Returns the placement after a change. Removing the preferred zone also turns automatic failback off.
+ * @throws {ApiProblem} 422 if the change sets `returnAfterMs` without a preferred zone.
+ */
 function changedPlacement({ placement }: ClusterSpec, change: TopologyChange): ClusterSpec["placement"] {
   const { preferredZone = placement?.preferredZone, returnAfterMs = placement?.returnAfterMs } = change;
   if (preferredZone != null) return { preferredZone, ...(returnAfterMs == null ? {} : { returnAfterMs }) };
@@ -127,7 +133,10 @@ function changedPlacement({ placement }: ClusterSpec, change: TopologyChange): C
   );
 }
 
-/** Fields that are not sent keep their value. A change of the mode starts from that mode's defaults. */
+/**
+ * Returns the durability settings after a change. Fields that are not sent keep their value. If the mode
+ * changes, they get the new mode's defaults.
+ */
 function changedDurability(present: Durability, change: TopologyChange["durability"]): Durability {
   if (change === undefined) return present;
   if (change.mode === "async") return { ...(present.mode === "async" ? present : DEFAULT_ASYNC), ...change };
@@ -169,13 +178,13 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
   };
 }
 
-/** The disadvantages of a durability setting; null if there are none. */
+/** Describes the disadvantages of the durability settings, or returns null if there are none. */
 function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null {
   const { durability } = spec;
   if (durability.mode === "async") {
     return `A failover may lose acknowledged commits that the new primary has not received. A standby that is known to lack more than ${durability.maxLagBytes} bytes of WAL is not promoted automatically.${shortLease(spec)}`;
   }
-  // Minus one, the primary.
+  // One of the counted members is the primary, so it is subtracted.
   const standbys =
     members.filter((each) => each.kind === "data" && !isNeverSynchronous({ spec }, each)).length - 1;
   const isNoneSpare = standbys > 0 && durability.synchronousStandbys >= standbys;
@@ -193,7 +202,10 @@ function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null 
   return notices.length === 0 ? null : notices.join(" ");
 }
 
-/** A sentence to append, or none. */
+/**
+ * Returns a warning to append if the lease expires before the timeout for an unresponsive host or disk, and
+ * otherwise an empty string.
+ */
 function shortLease(spec: ClusterSpec): string {
   const { leaseMs, hostMs, diskMs } = patienceOf(spec);
   const borneMs = Math.max(

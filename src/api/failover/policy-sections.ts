@@ -1,4 +1,7 @@
-/** The spec's sections `durability`, `failover`, `placement` and `timing`. */
+/**
+ * Declares how the API shows, reads and checks the spec's sections `durability`, `failover`, `placement` and
+ * `timing`.
+ */
 
 import { t } from "elysia";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
@@ -50,7 +53,7 @@ export const placement = section("placement", {
   },
 });
 
-/** Why no member of this zone can ever be primary, as a clause. Null: one can. */
+/** Returns a clause that says why no member of the zone can ever become primary, or null if a member can. */
 export function whyNoPrimaryIn({ members, spec }: ClusterState, zone: string): string | null {
   const staying = members.filter(({ kind, isLeaving }) => kind === "data" && !isLeaving);
   const inside = staying.filter(({ tags }) => tags.zone === zone);
@@ -84,7 +87,11 @@ export const timing = section("timing", {
   },
 });
 
-/** @throws {ApiProblem} 422 if there are fewer standbys than must acknowledge, or all members are in one zone. */
+/**
+ * Checks that the members can satisfy the quorum settings.
+ * @throws {ApiProblem} 422 if more standbys must acknowledge a commit than exist (one is always allowed), or
+ * if `acrossZones` is set and the members are in fewer than two zones.
+ */
 function requireEnoughStandbys({ members }: ClusterState, durability: Durability): void {
   if (durability.mode !== "quorum") return;
   const staying = members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
@@ -102,14 +109,14 @@ function requireEnoughStandbys({ members }: ClusterState, durability: Durability
   );
 }
 
-/** With the lease in effect, even if none is configured. */
+/** Returns the timing settings with the lease that is in effect, even if no lease is configured. */
 export function effectiveTiming(state: Pick<ClusterState, "spec" | "featureLevel">) {
   const { heartbeatMs, electionMsMin, electionMsMax, suspectMs, isPatient } = state.spec.timing;
   const patient = isPatient === true ? { isPatient } : {};
   return { heartbeatMs, electionMsMin, electionMsMax, suspectMs, ...patient, leaseMs: leaseMsOf(state) };
 }
 
-/** The stored form, without defaults. */
+/** Returns the timing settings in their stored form, which omits `isPatient` unless it is true. */
 export function storedTiming({
   isPatient,
   ...rest

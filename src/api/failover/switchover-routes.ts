@@ -26,7 +26,10 @@ import { describeScheduled } from "../status/describe-cluster.ts";
 import { lookUpPrice } from "./look-up-price.ts";
 import { awaitTarget, unsuitable } from "./switchover-target.ts";
 
-/** Switchovers, now or scheduled. */
+/**
+ * The endpoints for immediate and scheduled switchovers, for the impact of a planned change, and for the list
+ * of hooks.
+ */
 export const switchoverRoutes = [
   command("POST /v1/switchover", {
     scope: "operator",
@@ -57,7 +60,8 @@ export const switchoverRoutes = [
     },
     show(call, id) {
       const scheduled = describeScheduled(call.state);
-      // Also for a repeated request whose scheduled switchover has begun meanwhile.
+      // A repeated request whose scheduled switchover has started in the meantime is also answered with the
+      // operation.
       if (scheduled?.id !== id) return acceptedOperation(call, id);
       call.reply.status = 201;
       call.reply.headers["location"] = "/v1/switchover";
@@ -121,7 +125,7 @@ export const switchoverRoutes = [
     description: "A switchover that has started continues.",
     answers: { 200: t.Array(ScheduledSwitchoverSchema) },
     repeatAs: "unschedule",
-    // Without a schedule the state machine refuses it.
+    // If no switchover is scheduled, the state machine refuses this command.
     change: ({ state }) => ({
       kind: "cancel-switchover",
       scheduleId: state.scheduledSwitchover?.id ?? "",
@@ -138,7 +142,11 @@ function listScheduled({ state }: ClusterSnapshot): ScheduledSwitchoverDocument[
   return scheduled === null ? [] : [scheduled];
 }
 
-/** The target's state is checked at the scheduled time. Null: this request has scheduled it before. */
+/**
+ * Returns the command that schedules a switchover. The target's health is not checked until the scheduled
+ * time.
+ * @returns null if an earlier attempt of the same request has already scheduled the switchover.
+ */
 function schedule(
   snapshot: ClusterSnapshot,
   scheduleId: string,
@@ -162,7 +170,10 @@ function schedule(
   };
 }
 
-/** @throws {ApiProblem} 422 */
+/**
+ * Parses the field `at` into milliseconds of wall-clock time.
+ * @throws {ApiProblem} 422 if the text is not a valid time.
+ */
 function requireInstant(text: string): number {
   const parsed = parseInstant(text);
   if (parsed.ok) return parsed.value;
@@ -193,15 +204,19 @@ async function beginNow(
   { interrupt, isDryRun }: { readonly interrupt: boolean; readonly isDryRun: boolean },
 ): Promise<Change> {
   const { snapshot, reign, targetId } = await awaitTarget(ports, "optional", { to, zone });
-  // A hook may act, as by draining an application.
+  // A dry run skips the hook, because a hook may have side effects such as draining an application.
   if (!isDryRun) await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
-  // Below that level no pooler runs.
+  // Below feature level 6 no pooler runs, so there are no pooled transactions to interrupt.
   const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
   const outside = isSpare(snapshot, reign, targetId) ? ({ isOutside: true } as const) : {};
   return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts, ...outside };
 }
 
-/** The hook on the primary's host can refuse before anything starts. @throws {ApiProblem} 409 `hook-refused`. */
+/**
+ * Runs the hook `before-switchover` on the primary's host, if there is one. The hook can refuse the
+ * switchover before anything starts.
+ * @throws {ApiProblem} 409 `hook-refused`.
+ */
 export async function askHook(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,

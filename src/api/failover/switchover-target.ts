@@ -1,3 +1,4 @@
+/** Chooses the target of a switchover that starts immediately, and explains a refusal. */
 import type { MemberId } from "../../base/ids.ts";
 import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -11,21 +12,26 @@ import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.t
 import { requireAdmitted } from "../http/submit.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
-/** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
+/**
+ * How long a request waits for obstacles that disappear by themselves, such as a standby that is just
+ * reconnecting.
+ */
 export const PATIENCE_MS = 2_000;
 export const POLL_MS = 20;
 
 export interface Target {
-  /** The snapshot of the decision, and the epoch that will end. */
+  /** The snapshot from which the target was chosen. `reign` is the epoch that the switchover will end. */
   readonly snapshot: ClusterSnapshot;
   readonly reign: Reign;
   readonly targetId: MemberId;
 }
 
 /**
- * The member that takes over now: the named one, or the best standby, of `zone` if that is given.
+ * Chooses the member that becomes primary: the one named by `to`, or else the best standby, limited to `zone`
+ * if that is given. Waits briefly if the choice may still improve.
  *
- * @throws {ApiProblem} 409 `member-unknown`, `not-initialized`, `operation-running`, or `member-unsuitable` with the reason.
+ * @throws {ApiProblem} 409 `member-unknown`, `not-initialized`, `operation-running`, or `member-unsuitable`
+ * with the reason.
  */
 export async function awaitTarget(
   ports: ApiPorts,
@@ -33,13 +39,15 @@ export async function awaitTarget(
   { to, zone }: { readonly to?: string | undefined; readonly zone?: string | undefined } = {},
 ): Promise<Target> {
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
-  // A tag may have been set through another member just now. Without a leader, the next step reports that.
+  // The barrier makes a tag visible that was just set through another member. If there is no leader, the next
+  // step reports that.
   await ports.consensus()?.barrier(PATIENCE_MS);
   for (;;) {
     const snapshot = readSnapshot(ports);
     const reign = requireReign(snapshot, "to change");
     const named = to === undefined ? null : namedMember(snapshot.state, to);
-    // At once: a request that waited for another switchover would move the primary twice.
+    // A conflicting operation is refused immediately: a request that waited for another switchover would move
+    // the primary twice.
     if (named?.isLeaving !== true)
       requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
     const among = named === null ? standbysIn(snapshot.state, reign, zone) : [named];
@@ -55,7 +63,10 @@ export async function awaitTarget(
   }
 }
 
-/** @param why begins with the member's name. */
+/**
+ * Returns the refusal for a member that cannot become primary.
+ * @param why a clause that starts with the member's name.
+ */
 export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: string): ApiProblem {
   return conflict(
     "member-unsuitable",
@@ -66,7 +77,11 @@ export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: stri
   );
 }
 
-/** The other members with PostgreSQL. @throws {ApiProblem} 409 if no switchover leads to this zone. */
+/**
+ * Returns the members with PostgreSQL other than the primary, limited to `zone` if that is given.
+ * @throws {ApiProblem} 409 if the primary is already in the zone, or no member of the zone can become
+ * primary.
+ */
 function standbysIn(state: ClusterState, { primaryId }: Reign, zone?: string): readonly Member[] {
   const others = dataMembers(state).filter(({ id }) => id !== primaryId);
   if (zone === undefined) return others;

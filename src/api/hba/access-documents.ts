@@ -1,3 +1,4 @@
+/** The API schemas for `pg_hba.conf` rules and `pg_ident.conf` entries. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import {
@@ -9,7 +10,7 @@ import {
 } from "../../cluster/hba/hba-rule.ts";
 import { closed, memberName, orNull } from "../http/schema.ts";
 
-/** Schemas of the rules for connections and of the identity maps. */
+/** Builds the schema of a rule's list of databases or users. */
 
 const names = (description: string) =>
   t.Array(t.String({ minLength: 1, maxLength: 1_000 }), { minItems: 1, maxItems: 200, description });
@@ -124,7 +125,7 @@ export const HbaRequestSchema = t.Object(
 export type HbaRequest = Static<typeof HbaRequestSchema>;
 
 const itemReference = t.Union([itemName, t.Integer({ minimum: 1, maximum: RULES_MAX })]);
-/** The place of a rule or map entry in its list. */
+/** The fields that give a rule or map entry its position in the list. */
 const placeFields = {
   at: t.Optional(t.Integer({ minimum: 1, maximum: RULES_MAX, description: "The number of its new place" })),
   before: t.Optional(itemReference),

@@ -1,4 +1,6 @@
-/** Routes for single rules of pg_hba.conf and single entries of pg_ident.conf. */
+/**
+ * Builds the routes that show, add, change and remove a single `pg_hba.conf` rule or `pg_ident.conf` entry.
+ */
 import type { TSchema, TString } from "@sinclair/typebox";
 import type { ListItem } from "../../cluster/hba/list-edit.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -16,11 +18,11 @@ type Schemas = Readonly<Record<"shown" | "addition" | "change", TSchema>>;
 
 interface AccessItems<Item extends ListItem, Path extends string, Noun extends string, S extends Schemas> {
   readonly list: AccessList<Item> & { readonly noun: Noun };
-  /** The last part of the path, and the field in documents. */
+  /** The path segment of the list, below `/v1/access/hba/`. */
   readonly path: Path;
   readonly listKey: "rules" | "identMaps";
   readonly itemKey: "rule" | "identMap";
-  /** A name for the examples. */
+  /** An item name to use in the examples of the API reference. */
   readonly example: string;
   readonly schemas: S;
   readonly texts: Readonly<Record<"show" | "add" | "change" | "remove", Text>>;

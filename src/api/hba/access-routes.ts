@@ -10,7 +10,7 @@ import { describeHba } from "./describe-hba.ts";
 import { explainHba } from "./explain-hba.ts";
 import { requestedAccess, requestedRules } from "./requested-rules.ts";
 
-/** Routes for pg_hba.conf and pg_ident.conf as a whole. */
+/** The routes that show, replace, reset and explain `pg_hba.conf` and `pg_ident.conf` as a whole. */
 export const accessRoutes = [
   read("GET /v1/access/hba", {
     scope: "viewer",

@@ -1,4 +1,4 @@
-/** The spec's section `access`: the rules for connections. */
+/** Declares the spec's section `access`, which has the `pg_hba.conf` rules and the user name maps. */
 import { t } from "elysia";
 import { hashJson, isSameJson } from "../../base/json-hash.ts";
 import { type HbaRule, IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
@@ -39,7 +39,8 @@ export const access = section("access", {
     const hba = unmaskedRules(sent, state.spec.access?.hba ?? []);
     return accessOf(state, hba, canonicalMaps(identMaps, "access.identMaps"));
   },
-  // Ignores when the rules were set, and by whom.
+  // The comparison ignores `revision` and `untrusted`, which only record when and with which scope the rules
+  // were set.
   isSame: (a, b) => isSameJson(a && [a.hba, a.identMaps ?? []], b && [b.hba, b.identMaps ?? []]),
   async checkOnServers(target, { ports, snapshot, state, caller }) {
     if (target.access === undefined) return {};
@@ -48,7 +49,11 @@ export const access = section("access", {
   },
 });
 
-/** One file serves both sites. A name that only the other one has, and that the rules came here with, still means that member. */
+/**
+ * Adds the prefix `other-site:` to member names that belong to the linked site, so that one spec file can be
+ * applied to both sites. A name gets the prefix if this site has no such member, and the current rules
+ * already list the name with the prefix.
+ */
 function withOtherSite<Rule extends { readonly members?: readonly string[] }>(
   { members, spec }: ClusterState,
   rules: readonly Rule[],
@@ -64,8 +69,9 @@ function withOtherSite<Rule extends { readonly members?: readonly string[] }>(
 }
 
 /**
- * Finds the secrets for masked rules: a rule keeps its secret if it is the same except for name and comment, in any
- * order.
+ * Restores the secrets of rules that were sent back masked. A masked rule gets the secret of the current rule
+ * that equals it apart from name and comment, at any position in the list.
+ * @throws {ApiProblem} if there is no such rule, or several with different secrets.
  */
 function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): readonly HbaRule[] {
   const shown = present.map((rule) => ({ rule, key: keyOf(rule) }));
@@ -90,7 +96,9 @@ function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): 
   });
 }
 
-/** Whether the options are the present ones, each in clear or masked. */
+/**
+ * Checks whether each sent option equals the option of the current rule, either literally or in masked form.
+ */
 function fits({ options: sent = {} }: HbaRule, { options = {} }: HbaRule): boolean {
   return Object.entries(sent).every(([name, value]) => unmasked(value, options[name]) === options[name]);
 }

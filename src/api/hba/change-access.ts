@@ -1,6 +1,6 @@
 /**
- * Changes the rules for connections, for every route that does so: each reachable PostgreSQL checks them before they
- * are committed.
+ * The steps that all routes for changing `pg_hba.conf` rules share. Each reachable PostgreSQL tests the new
+ * rules before they are committed.
  */
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
@@ -17,7 +17,7 @@ import { describeHba } from "./describe-hba.ts";
 import { withAuthor } from "./trusted-access.ts";
 import { validateRules } from "./validate-rules.ts";
 
-/** The parts that all these endpoints declare alike. */
+/** The parts of the endpoint declaration that all of these routes have in common. */
 export const ACCESS_CHANGE = {
   query: { dryRun: queryFlag("Check the rules, and change nothing") },
   answers: { 200: HbaSchema },
@@ -33,7 +33,8 @@ interface Tried {
 export type TryRules = ReturnType<typeof tryingOnce>;
 
 /**
- * @param wanted null: the default rules.
+ * Prepares the spec change that sets the rules, and lets the servers test them.
+ * @param wanted the new rules, or null to restore the default rules.
  * @throws {ApiProblem} the errors of `withAuthor` and `validateRules`.
  */
 export async function changeAccess(
@@ -48,7 +49,7 @@ export async function changeAccess(
   return { change, result: { spec, tried: access === null ? [] : await tryRules(snapshot, access) } };
 }
 
-/** A dry run shows the rules as they would be. */
+/** Describes the rules after the change. For a dry run, it describes the rules as they would be. */
 function showChanged(
   { caller, snapshot, state, query }: ClusterCall,
   result: Tried | undefined,
@@ -58,8 +59,9 @@ function showChanged(
 }
 
 /**
- * Checks each line only once, even if others change the rules meanwhile. The meaning of a line does not depend on
- * other lines, and the lines of others were checked for them.
+ * Returns a function that tests rules for one request, and does not repeat the test when the request is
+ * retried after a concurrent change. That is safe, because the validity of a line does not depend on other
+ * lines, and the concurrent request has tested its own lines.
  */
 function tryingOnce(ports: ApiPorts) {
   let known: { readonly lines: ReadonlySet<string>; readonly tried: HbaDocument["tried"] } | null = null;

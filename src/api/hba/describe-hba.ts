@@ -1,4 +1,4 @@
-/** The rules for connections as a document. */
+/** Builds the API document of the `pg_hba.conf` rules. */
 
 import { letInOtherwise } from "../../cluster/hba/access-trust.ts";
 import { lintRules } from "../../cluster/hba/hba-lint.ts";
@@ -16,8 +16,9 @@ import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /**
- * Secrets are shown to callers who can change the rules. Their programs edit the text and load it again, and a mask would keep nothing from
- * them: they can point a rule at a server of their own.
+ * Describes the rules, with their warnings and their state on each member. Secrets are shown to callers who
+ * may change the rules, because their programs edit the text and send it back. Masking would not protect the
+ * secrets from these callers, who can point a rule at a server of their own.
  */
 export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocument {
   const { state } = snapshot;
@@ -50,7 +51,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   };
 }
 
-/** Rules that let superusers in without a password that PostgreSQL checks. */
+/** Returns a warning for each rule that matches privileged roles and does not check a PostgreSQL password. */
 function trustWarnings({ spec, powerfulRoles = null }: ClusterState): HbaDocument["warnings"] {
   if (spec.access === undefined || powerfulRoles === null) return [];
   return letInOtherwise(spec.access, powerfulRoles).map(({ index, names, isApart }) => {
@@ -75,11 +76,13 @@ function whereInForce(
   if (status.postgres.kind === "unknown") return { state: "unknown", problem: status.postgres.detail };
   const wanted = givenAccess(snapshot.state)?.revision ?? null;
   const { revision = null, problem = null, askedRevision = wanted } = status.access ?? {};
-  // The error belongs to earlier rules.
+  // The supervisor has not received the current rules yet, so any problem that it reports is about earlier
+  // rules.
   if (askedRevision !== wanted) return { state: "pending", problem: null };
   if (problem !== null) return { state: "refused", problem };
   if (revision !== wanted) return { state: "pending", problem: null };
-  // Its pooler admits clients by a copy of the rules. One that does not run admits nobody.
+  // The member's pooler admits clients by its own copy of the rules, so that copy must be current too. A
+  // pooler that is not running admits nobody.
   const { pooler } = status;
   if (pooler?.state === "unknown") return { state: "unknown", problem: "its pooler's rules are not known" };
   if (pooler?.version === undefined || pooler.rulesRevision === wanted)
@@ -88,7 +91,7 @@ function whereInForce(
   return { state: "pending", problem: why };
 }
 
-/** Of the members that report their version. Null: none does. */
+/** Returns the oldest PostgreSQL major version that a member reports, or null if no member reports one. */
 function oldestMajor(snapshot: ClusterSnapshot): number | null {
   const majors = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id)?.postgresMajor ?? []);
   return majors.length === 0 ? null : Math.min(...majors);
@@ -107,7 +110,7 @@ function numbered(rules: readonly HbaRule[]): HbaDocument["rules"] {
   }));
 }
 
-/** Without secrets. */
+/** Returns the rule with its secrets masked. */
 export function maskedRule(rule: HbaRule, hides: Hides): HbaRule {
   return masked(rule, RULE_PLACE, hides) as HbaRule;
 }

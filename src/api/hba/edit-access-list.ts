@@ -1,4 +1,7 @@
-/** Changes single rules and map entries. Each change passes the checks of the whole list. */
+/**
+ * Adds and changes single `pg_hba.conf` rules and `pg_ident.conf` entries. After each change, the whole list
+ * is validated.
+ */
 import { t } from "elysia";
 import type { Result } from "../../base/result.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
@@ -15,18 +18,21 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { invalidRules } from "./validate-rules.ts";
 
-/** The rules of pg_hba.conf, or the entries of pg_ident.conf. */
+/** The operations on one of the two lists: the rules of `pg_hba.conf`, or the entries of `pg_ident.conf`. */
 export interface AccessList<Item extends ListItem> {
-  /** What messages call an item. */
+  /** The word for an item in messages. */
   readonly noun: "rule" | "entry";
-  /** The same in error codes, and in the id of a repeated request. */
+  /** The word for an item in error codes, and in the id by which a repeated request is recognized. */
   readonly word: "rule" | "ident-map";
   readonly itemsOf: (state: ClusterState) => readonly Item[];
-  /** The rules for connections with these items instead. @throws {ApiProblem} 422 */
+  /**
+   * Returns the spec's access section with this list replaced by `items`.
+   * @throws {ApiProblem} 422 if the list is invalid.
+   */
   readonly accessWith: (state: ClusterState, items: readonly Item[]) => AccessSpec;
-  /** Returns the item in canonical form. The error is a sentence. */
+  /** Validates an item and returns it in canonical form. The error is a sentence for the user. */
   readonly check: (item: Item) => Result<Item, string>;
-  /** The index of a new item without a place. */
+  /** Returns the index for a new item whose request gives no position. */
   readonly indexFor: (items: readonly Item[], item: Item) => number;
 }
 
@@ -36,7 +42,7 @@ export interface RequestedPlace {
   readonly after?: ItemReference | undefined;
 }
 
-/** A name or a number in a path. */
+/** Builds the schema of a path parameter that is an item's name or number. */
 export function itemReference(noun: string, example: string) {
   return t.String({
     pattern: "^([a-z][a-z0-9_.-]{0,39}|[1-9][0-9]{0,4})$",
@@ -45,7 +51,9 @@ export function itemReference(noun: string, example: string) {
   });
 }
 
-/** Edits a list for one request. A number keeps meaning the same item in each of its attempts. */
+/**
+ * Edits a list for one request. If the request is retried, a number refers to the same item in every attempt.
+ */
 export class AccessListEditor<Item extends ListItem> {
   readonly #list: AccessList<Item>;
   readonly #finder: ItemFinder;
@@ -55,12 +63,15 @@ export class AccessListEditor<Item extends ListItem> {
     this.#finder = new ItemFinder(list.noun);
   }
 
-  /** @throws {ApiProblem} 404, or 409 if the item is gone. */
+  /**
+   * Returns the index of the item with this name or number.
+   * @throws {ApiProblem} 404 for an unknown item, 409 if the item was changed or removed concurrently.
+   */
   indexOf(items: readonly Item[], reference: string): number {
     return this.#found(this.#finder.find(items, referenceOf(reference)));
   }
 
-  /** @throws {ApiProblem} 422 for an invalid item or place. */
+  /** Returns the list with a new item. @throws {ApiProblem} 422 for an invalid item or position. */
   add(items: readonly Item[], { at, before, after, ...fields }: RequestedPlace): readonly Item[] {
     const requested = placeOf({ at, before, after });
     const added = this.#checked(fields as Item);
@@ -69,8 +80,9 @@ export class AccessListEditor<Item extends ListItem> {
   }
 
   /**
-   * Changes the fields that are sent; null removes a field, and a place moves the item. @throws {ApiProblem} as
-   * `indexOf` and `add` do.
+   * Returns the list with the sent fields of one item changed. Null removes a field, and a position moves the
+   * item.
+   * @throws {ApiProblem} the errors of `indexOf` and `add`.
    */
   change(
     items: readonly Item[],
@@ -93,7 +105,11 @@ export class AccessListEditor<Item extends ListItem> {
     throw invalidRules([{ field: word, message: checked.error }]);
   }
 
-  /** @throws {ApiProblem} 404 for an unknown item, 422 for an invalid place, 409 if the item is gone. */
+  /**
+   * Returns the value of a result, or throws its problem.
+   * @throws {ApiProblem} 404 for an unknown item, 422 for an invalid position, 409 if the item was changed or
+   * removed concurrently.
+   */
   #found<T>(result: Result<T, ItemProblem>): T {
     if (result.ok) return result.value;
     const { kind, message } = result.error;
@@ -109,7 +125,10 @@ export class AccessListEditor<Item extends ListItem> {
   }
 }
 
-/** Null: the item keeps its place. @throws {ApiProblem} 422 for more than one place. */
+/**
+ * Returns the requested position, or null if the request gives none.
+ * @throws {ApiProblem} 422 for more than one position.
+ */
 function placeOf({ at, before, after }: RequestedPlace): ItemPlace | null {
   const places: ItemPlace[] = [
     ...(at === undefined ? [] : [{ kind: "at", number: at } as const]),

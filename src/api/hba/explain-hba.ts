@@ -14,9 +14,9 @@ import { maskedRule } from "./describe-hba.ts";
 type Placed = NonNullable<HbaExplanationDocument["rule"]>;
 
 /**
- * Says which rule a connection would match on a member, by default on the primary.
+ * Explains which rule a connection would match on a member, by default on the primary.
  *
- * @param requested rules to check instead of the present ones, or null.
+ * @param requested the rules to check instead of the current ones, or null.
  */
 export function explainHba(
   snapshot: ClusterSnapshot,
@@ -30,7 +30,8 @@ export function explainHba(
   const { member, role, major } = placeOf(snapshot, request.member);
   const powerful = snapshot.state.powerfulRoles ?? null;
   const said = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };
-  // The cluster state has the memberships of superusers and roles like them.
+  // The cluster state records the memberships of privileged roles, so they are known even if the request
+  // omits them.
   const groups = memberOf ?? powerful?.[user] ?? [];
   const inForce = rulesFor(said, { role, name: member ?? "" }, powerful).flatMap((each) => {
     if (!each.isApart) return [each];
@@ -66,14 +67,20 @@ export function explainHba(
   return { outcome, sentence, rule, open, member, role };
 }
 
-/** The address as PostgreSQL sees it. @throws {ApiProblem} 422 */
+/**
+ * Returns the client's address as PostgreSQL sees it.
+ * @throws {ApiProblem} 422 if the text is not an IP address.
+ */
 function addressOf(text: string): string {
   const address = parseClientAddress(text);
   if (address === null) throw invalid("address", "must be an IP address");
   return formatIpNetwork(address).replace(/\/.*/, "");
 }
 
-/** The member, its role and the version of its PostgreSQL. */
+/**
+ * Returns the name, role and PostgreSQL major version of the named member, or of the primary if no member is
+ * named.
+ */
 function placeOf(
   snapshot: ClusterSnapshot,
   name: string | undefined,
@@ -109,7 +116,7 @@ function sentenceOf(rule: Placed | null, open: HbaExplanationDocument["open"]): 
   return `Only the server can decide. The connection may match ${may}. Otherwise: ${otherwise}.`;
 }
 
-/** How to refuse such a client without TLS, if the rule lets it in. */
+/** Returns advice on how to require TLS, for a rule that admits an unencrypted connection. */
 function tlsAdvice(rule: Placed | null): string {
   if (rule === null || rule.origin === "guacamole" || rule.method === "reject") return "";
   const line = rule.text.replace(/^\S+/, "hostssl").replace(/\s+/g, " ");

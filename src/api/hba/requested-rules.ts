@@ -1,4 +1,4 @@
-/** Reads and checks rules for connections from a request. */
+/** Parses and validates the `pg_hba.conf` rules and `pg_ident.conf` entries in a request. */
 import { err, type Result } from "../../base/result.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import {
@@ -15,7 +15,11 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaRequest } from "./access-documents.ts";
 import { accessOf, type FieldError, invalidRules } from "./validate-rules.ts";
 
-/** In canonical form. @throws {ApiProblem} 422 that lists the errors by rule or by line. */
+/**
+ * Returns the requested rules and maps in canonical form. Whichever of the two the request omits stays as it
+ * is.
+ * @throws {ApiProblem} 422 that lists the errors by rule or by line.
+ */
 export function requestedAccess(state: ClusterState, request: HbaRequest): AccessSpec {
   const { rules, text, identMaps, identText } = request;
   const before = state.spec.access;
@@ -26,7 +30,10 @@ export function requestedAccess(state: ClusterState, request: HbaRequest): Acces
   return accessOf(state, hba, maps);
 }
 
-/** @throws {ApiProblem} 422 that lists the errors by rule or by line. */
+/**
+ * Returns the rules of a request, which has them as a list or as the text of a `pg_hba.conf`.
+ * @throws {ApiProblem} 422 that lists the errors by rule or by line.
+ */
 export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text">): readonly HbaRule[] {
   if (rules !== undefined && text !== undefined)
     throw invalidRules([{ field: "text", message: "cannot be combined with rules" }]);
@@ -34,7 +41,10 @@ export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text
   return canonicalRules(rules ?? [], "rules", checkUnmasked);
 }
 
-/** Refuses an empty file: it is usually the output of a command that failed. @throws {ApiProblem} 422 */
+/**
+ * Refuses a file without rules, because that is usually the output of a command that failed.
+ * @throws {ApiProblem} 422
+ */
 function requireSome(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
   if (rules.length > 0) return rules;
   const what = text.trim() === "" ? "it is empty" : "it contains only comments";
@@ -43,7 +53,7 @@ function requireSome(rules: readonly HbaRule[], text: string): readonly HbaRule[
   ]);
 }
 
-/** In canonical form. Refuses masked secrets. */
+/** Validates a rule like `checkRule`, and also refuses a rule whose secret is masked. */
 export function checkUnmasked(rule: HbaRule): Result<HbaRule, string> {
   const masked = Object.entries(rule.options ?? {}).find(
     ([name, value]) => SECRET_OPTIONS.has(name) && value === MASK,
@@ -53,7 +63,10 @@ export function checkUnmasked(rule: HbaRule): Result<HbaRule, string> {
     : err(`the value of ${masked[0]} is masked; send the secret itself`);
 }
 
-/** @throws {ApiProblem} 422 that lists all errors by rule, under the field's name. */
+/**
+ * Validates rules and returns them in canonical form.
+ * @throws {ApiProblem} 422 that lists all errors, each under `field` and the rule's number.
+ */
 export function canonicalRules(
   rules: readonly HbaRule[],
   field: string,
@@ -62,7 +75,10 @@ export function canonicalRules(
   return fromList(rules, field, check);
 }
 
-/** @throws {ApiProblem} 422 as for rules. */
+/**
+ * Validates map entries and returns them in canonical form.
+ * @throws {ApiProblem} 422 that lists all errors, each under `field` and the entry's number.
+ */
 export function canonicalMaps(maps: readonly IdentMap[], field: string): readonly IdentMap[] {
   return fromList(maps, field, checkIdentMap);
 }
@@ -71,7 +87,8 @@ function requestedMaps({ identMaps, identText }: HbaRequest): readonly IdentMap[
   if (identMaps !== undefined && identText !== undefined)
     throw invalidRules([{ field: "identText", message: "cannot be combined with identMaps" }]);
   if (identText === undefined) return canonicalMaps(identMaps ?? [], "identMaps");
-  // initdb writes a file with comments only, which is accepted. An empty file is not.
+  // A file with only comments is accepted, because `initdb` writes such a `pg_ident.conf`. An empty file is
+  // refused.
   if (identText.trim() === "")
     throw invalidRules([
       { field: "identText", message: "it is empty. To remove all maps, send an empty list" },

@@ -1,6 +1,6 @@
 /**
- * Records with which scope rules for connections were set. Rules without `admin` cannot let superusers in without a
- * password.
+ * Records which `pg_hba.conf` rules were set without the scope `admin`. Such rules cannot admit superusers
+ * without a password.
  */
 import { checkExposure, withTrust } from "../../cluster/hba/access-trust.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
@@ -9,10 +9,14 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { lacksScope } from "../http/problem.ts";
 
-/** Below this feature level members do not know these notes. */
+/** The feature level from which members know the field `untrusted` of `AccessSpec`. */
 const LEVEL = 5;
 
-/** @throws {ApiProblem} 403 if the change would let more powerful roles in than before. */
+/**
+ * Returns `access` with the new rules and map entries recorded as untrusted if the caller lacks `admin`.
+ * @throws {ApiProblem} 403 if the caller lacks `admin` and the change would admit more privileged roles than
+ * before.
+ */
 export function withAuthor(state: ClusterState, caller: Caller, access: AccessSpec): AccessSpec {
   if (state.featureLevel < LEVEL) return access;
   const present = accessInForce(state);

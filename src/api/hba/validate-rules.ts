@@ -1,4 +1,7 @@
-/** Checks rules for connections before they are committed, also by PostgreSQL itself. */
+/**
+ * Validates `pg_hba.conf` rules before they are committed, first as a list and then by each member's
+ * PostgreSQL.
+ */
 
 import { type AccessTrial, describeFault } from "../../cluster/hba/access-trial.ts";
 import { TRY_ACCESS } from "../../cluster/hba/calls.ts";
@@ -21,7 +24,8 @@ import { ApiProblem } from "../http/problem.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /**
- * The new rules and maps. @throws {ApiProblem} 422 if a rule names an unknown member, or two items have the same
+ * Builds the spec's access section from new rules and maps.
+ * @throws {ApiProblem} 422 if a rule names an unknown member, a list is too long, or two items have the same
  * name.
  */
 export function accessOf(
@@ -41,7 +45,7 @@ export function accessOf(
   return { revision: state.generation + 1, hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
 }
 
-/** @throws {ApiProblem} 422 for too many items, or two with the same name. */
+/** @throws {ApiProblem} 422 if the list has too many items, or two items with the same name. */
 function requireList(field: string, items: readonly ListItem[], countMax: number): void {
   const same = sameName(items);
   if (same !== null)
@@ -55,10 +59,10 @@ function requireList(field: string, items: readonly ListItem[], countMax: number
 }
 
 /**
- * Lets the PostgreSQL of each reachable member check all rules, including those for other members and roles: the
- * meaning of a line does not depend on where it applies.
+ * Lets the PostgreSQL of each reachable member test all rules, including the rules for other members and
+ * roles, because the meaning of a line does not depend on where it applies.
  *
- * @throws {ApiProblem} 422 if one of them rejects the rules, 503 if none could check them.
+ * @throws {ApiProblem} 422 if any server rejects the rules, 503 if no server could test them.
  */
 export async function validateRules(
   ports: ApiPorts,
@@ -131,7 +135,7 @@ export interface FieldError {
   readonly message: string;
 }
 
-/** The 422 that lists the errors by field. Returned, not thrown. */
+/** Returns the 422 problem that lists the errors by field, for the caller to throw. */
 export function invalidRules(errors: readonly FieldError[]): ApiProblem {
   const [first] = errors;
   const more = errors.length > 1 ? `; and ${errors.length - 1} more` : "";

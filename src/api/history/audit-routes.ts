@@ -12,7 +12,7 @@ import type { RememberedAttempt, RememberedAttempts } from "./remembered-attempt
 
 const RECORDS_PER_PAGE_MAX = 1000;
 
-/** The audit trail: changes and refusals. */
+/** Creates the endpoint of the audit trail, which lists committed changes and refused requests. */
 export function auditRoutes(remembered: RememberedAttempts) {
   return [
     read("GET /v1/audit", {
@@ -57,7 +57,8 @@ export function auditRoutes(remembered: RememberedAttempts) {
         );
         return {
           records,
-          // The next page starts after the entries that the filter left out.
+          // The cursor also skips the entries that the filter has excluded, so the next page does not scan
+          // them again.
           next: `${nextChanged ?? changed.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
           answeredBy: ports.name,
         };
@@ -66,7 +67,10 @@ export function auditRoutes(remembered: RememberedAttempts) {
   ];
 }
 
-/** @throws {ApiProblem} 422 for an invalid time. */
+/**
+ * Returns a predicate for the query parameters `by` and `since`.
+ * @throws {ApiProblem} 422 for an invalid time.
+ */
 function filterOf(
   by: string | undefined,
   since: string | undefined,
@@ -76,8 +80,9 @@ function filterOf(
 }
 
 /**
- * A time without a zone is read as UTC, like every time in the API's answers. @throws {ApiProblem} 422 for an invalid
- * time.
+ * Parses the query parameter `since`. A time without a zone is read as UTC, like every time in the API's
+ * answers.
+ * @throws {ApiProblem} 422 for an invalid time.
  */
 function startOf(since: string): number {
   const at = parseInstantOrDay(withZone(since));
@@ -85,7 +90,10 @@ function startOf(since: string): number {
   throw invalidInput(`since (query): ${at.error}`);
 }
 
-/** Merges both lists by time, up to `limit`. `next…` is null if all entries of that list are on the page. */
+/**
+ * Merges the changes and the attempts by time, up to `limit` records. `nextChanged` and `nextRefused` are the
+ * cursors of the two lists. Each is null if all entries of its list are on the page.
+ */
 function merge(
   changed: readonly StoredEvent[],
   attempts: readonly RememberedAttempt[],
@@ -116,7 +124,10 @@ function merge(
   };
 }
 
-/** The id before the first entry that is left. Ids in between belong to entries that the filter left out. */
+/**
+ * Returns the cursor just before the entry at index `at`, which is the first entry that is not on the page.
+ * The ids that this cursor skips belong to entries that the filter has excluded.
+ */
 function lastBefore(list: readonly { readonly id: number }[], at: number): number {
   return (list[at]?.id ?? 1) - 1;
 }

@@ -1,4 +1,4 @@
-/** Entries of the audit trail, for the API and for syslog. */
+/** Describes entries of the audit trail, for the API and for syslog. */
 
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import { maskAudited } from "../../cluster/history/mask-audited.ts";
@@ -18,7 +18,7 @@ export function authorOf({ fields, audit }: StoredEvent): Author {
   return { by: typeof by === "string" ? by : null, byName: audit?.byName ?? null };
 }
 
-/** A committed change. */
+/** Describes a committed change. */
 export function describeChange(event: StoredEvent, state: ClusterState): AuditRecordDocument {
   const { audit, atMs, id } = event;
   return {
@@ -40,7 +40,10 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
   };
 }
 
-/** An entry that only one member has. @param member the member that got the request. */
+/**
+ * Describes an entry that only one member has, such as a refused request.
+ * @param member the name of the member that received the request.
+ */
 export function describeAttempt(attempt: RememberedAttempt, member: string): AuditRecordDocument {
   const { atMs, id, by, byName, address, request, named, status, code, why, change } = attempt;
   return {

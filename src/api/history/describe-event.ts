@@ -1,4 +1,4 @@
-/** Events as the API shows them. */
+/** Describes events for the API. */
 
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
@@ -15,7 +15,7 @@ export function describeEvent(event: StoredEvent): EventDocument {
   return { id, name, at: toInstant(atMs), message: eventText(event), fields: shownFields(event, fields) };
 }
 
-/** The event as a sentence. An event that an older release stored has its own. */
+/** Returns the event as a sentence. An event that an older release stored already contains its sentence. */
 export function eventText({ name, message, fields }: ClusterEvent): string {
   const by = AUTHORS.get(fields["by"]);
   const worded = by === undefined ? fields : { ...fields, by };
@@ -33,7 +33,10 @@ function shownFields({ name, message }: ClusterEvent, fields: Fields): Fields {
 const cohort = (fields: EventFields["cohort.changed"]): Fields => ({ cohort: cohortText(fields) });
 const target = ({ to }: EventFields["switchover.scheduled"]): Fields => ({ to: targetText(to) });
 
-/** Fields that the API shows as words instead of codes, like release 0.2.0. */
+/**
+ * For some events, the fields that the API adds or replaces with a readable text, as release 0.2.0 showed
+ * them.
+ */
 const FIELDS_IN_WORDS: { readonly [Name in EventName]?: (fields: EventFields[Name]) => Fields } = {
   "primary.appointed": cohort,
   "cohort.changing": cohort,

@@ -1,4 +1,4 @@
-/** Schemas of events and the audit trail. */
+/** The API's schemas of events and of the audit trail. */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

@@ -1,8 +1,12 @@
+/** Reads the stored events page by page, with a filter. */
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
 
 const SCANNED_AT_ONCE = 1000;
 
-/** Reads events that pass the filter, oldest first. `next` is the start of the next page. */
+/**
+ * Reads up to `countMax` events that pass the filter, oldest first. `next` is the `afterId` for the next
+ * page.
+ */
 export async function readWanted(
   consensus: Consensus,
   afterId: number,
@@ -22,7 +26,10 @@ export async function readWanted(
   }
 }
 
-/** Events of the audit trail are only for those who may read it. */
+/**
+ * Checks whether every viewer may see an event. Entries of the audit trail are shown only to callers who may
+ * read the audit trail.
+ */
 export function isForEverybody({ audit }: StoredEvent): boolean {
   return audit === undefined;
 }

@@ -1,4 +1,4 @@
-/** A sentence for each event. */
+/** Builds the sentence that the API and the log show for each event. */
 import type { CohortFields, EventFields, EventName } from "../../cluster/history/event-fields.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { LINE_SENTENCES } from "../http/line-sentences.ts";
@@ -145,7 +145,7 @@ export const EVENT_SENTENCES: Sentences = {
   "config.drift-undone": (fields) => `${driftText(fields)}: it was undone`,
 };
 
-/** `wait for any 1 of the synchronous standbys m2, m3`. */
+/** Describes what commits wait for, such as `wait for any 1 of the synchronous standbys m2, m3`. */
 function waitText({ standbys, k, isLeased }: CohortFields): string {
   if (isLeased) return "wait for no standby: replication is asynchronous";
   if (k === 0)

@@ -1,3 +1,4 @@
+/** The endpoints that list long-running operations, and that list or stream events. */
 import { t } from "elysia";
 import type { Clock } from "../../base/clock.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
@@ -11,7 +12,7 @@ import { type EventPageDocument, EventPageSchema } from "./event-documents.ts";
 import { isForEverybody, readWanted } from "./event-pages.ts";
 
 const EVENTS_PER_PAGE_MAX = 1000;
-/** After this time without an event a comment line is sent, so that proxies keep the stream open. */
+/** After this time without an event, the stream sends a comment line, so that proxies keep it open. */
 const KEEP_ALIVE_MS = 15_000;
 
 export const historyRoutes = [
@@ -60,7 +61,7 @@ export const historyRoutes = [
   }),
 ];
 
-/** Events after `after` as Server-Sent Events, until the client disconnects. */
+/** Streams the events after the id `after` as Server-Sent Events, until the client disconnects. */
 export function streamEvents(consensus: Consensus, clock: Clock, after: number): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stopped = new AbortController();
@@ -74,7 +75,7 @@ export function streamEvents(consensus: Consensus, clock: Clock, after: number):
         return;
       }
       while (!stopped.signal.aborted) {
-        // Subscribed before the read, so that no event in between is missed.
+        // The subscription starts before the read, so that an event that is stored in between is not missed.
         const change = awaitApplied(consensus, stopped.signal);
         const events = await consensus.readEvents(last, EVENTS_PER_PAGE_MAX);
         const newest = events.at(-1);
@@ -105,7 +106,7 @@ function formatEvent(event: ReturnType<typeof describeEvent>): string {
   return `id: ${event.id}\nevent: ${event.name}\ndata: ${JSON.stringify(event)}\n\n`;
 }
 
-/** Resolves when another log entry has been applied, or when the stream ends. */
+/** Returns a promise that resolves when another Raft log entry has been applied, or when the stream ends. */
 function awaitApplied(
   consensus: Consensus,
   signal: AbortSignal,
@@ -135,7 +136,7 @@ async function raceKeepAlive(
   const timer = new AbortController();
   const sleep = clock.sleep(KEEP_ALIVE_MS, AbortSignal.any([timer.signal, signal])).then(
     () => "keep-alive" as const,
-    // The sleep only rejects if it was aborted above.
+    // The sleep rejects only if it was aborted, because the race is decided or the stream has ended.
     () => "change" as const,
   );
   const woke = await Promise.race([change.then(() => "change" as const), sleep]);

@@ -1,4 +1,4 @@
-/** Events and changes of the primary as lines of a member's log. */
+/** Turns events and changes of the primary into lines for a member's log. */
 
 import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
@@ -13,10 +13,10 @@ import { isFailover } from "../status/describe-recent-failover.ts";
 import { describeService } from "../status/describe-service.ts";
 import { describeLostMajority } from "../status/warnings.ts";
 
-/** These events need attention, although no notification is sent for them by default. */
+/** Matches the events that are logged as warnings, although no notification is sent for them by default. */
 const TROUBLING = /^(site\.(halted|reclaimed|refusing)|config\.drift|replay\.freed|pooler\.deallocate)/;
 
-/** The line has the level of the event's notification. */
+/** Returns the log line for an event. Its level is derived from the severity of the event's notification. */
 export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: StoredEvent): LogLine {
   const { byName } = describeAuthor(view.state, String(event.fields["by"]));
   const named = byName === undefined ? event : { ...event, fields: { ...event.fields, by: byName } };
@@ -26,14 +26,20 @@ export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: S
   return { level, event: "cluster.event", text: message, hint: hint ?? undefined, name };
 }
 
-/** The line begins with whether the cluster still accepts writes. */
+/**
+ * Returns the log line for a lost Raft majority. The line starts by stating whether the cluster still accepts
+ * writes.
+ */
 export function lineOfLostMajority(snapshot: ClusterSnapshot): LogLine {
   const { text, hint } = leaderlessWarning(snapshot, describeLostMajority(snapshot));
   const texts = [...describeService(snapshot, true).map((each) => each.text), text];
   return { level: "error", event: "cluster.majority-lost", text: texts.join(" "), hint };
 }
 
-/** One line tells the cause and the downtime. The other tells what was lost besides commits, and is null if nothing was. */
+/**
+ * Returns the two log lines for a change of the primary. `downtime` reports the cause and the downtime.
+ * `losses` reports what was lost besides commits, and is null if nothing was.
+ */
 export function linesOfChange(state: ClusterState, record: FailoverRecord) {
   const change = describeFailover(state, record);
   const { number, kind, from, to, loss, reasonText } = change;

@@ -1,4 +1,7 @@
-/** Long operations in words, for the command line and the console. A kind that only a newer release knows is shown by its code. */
+/**
+ * Formats the names, results and progress of long-running operations, for the command line and the console. A
+ * kind that only a newer release knows is shown by its code.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { OPERATIONS } from "../../cluster/history/operation-table.ts";
@@ -13,17 +16,19 @@ const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
   ["start", (member: string) => `${member} runs, and follows the primary.`],
 ]);
 
-/** The name of an operation in a sentence. */
+/** Returns the name of an operation, for use in a sentence. */
 export function nameOfOperation({ kind }: { readonly kind: string }): string {
-  // The rules store their own names for these two in refusals, so those cannot change.
+  // `OPERATIONS` has other names for these two kinds. Those names cannot change, because they are stored as
+  // part of refusals.
   if (kind === "rehearsal" || kind === "handover")
     return kind === "handover" ? "site switchover" : "restore test";
   return Object.entries(OPERATIONS).find(([known]) => known === kind)?.[1].name ?? kind;
 }
 
-/** The result of an operation that has succeeded. */
+/** Returns a sentence with the result of an operation that has succeeded. */
 export function resultOfOperation(operation: OperationDocument): string {
-  // The last line of these names the site or the member that accepts writes.
+  // For the kinds below, the last line of the operation's log is the result, because it names the site or the
+  // member that accepts writes.
   const last = operation.log.at(-1)?.message;
   const isTold =
     ["handover", "promotion", "upgrade", "rollback"].includes(operation.kind) ||
@@ -35,7 +40,7 @@ export function resultOfOperation(operation: OperationDocument): string {
 
 type Work = OperationDocument["work"][number]["work"];
 
-/** How much is copied, how fast, and how long the rest takes at that rate. */
+/** Renders how much has been copied, the rate, and how long the rest will take at that rate. */
 export function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): string {
   if (doneBytes === null) return "";
   if (totalBytes === null || totalBytes <= 0) return renderBytes(doneBytes);
@@ -46,10 +51,10 @@ export function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): 
   return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roughly(leftSeconds))} left`;
 }
 
-/** Before that the rate says little. */
+/** The rate is shown only after copying has run for this long, because an earlier rate is unreliable. */
 const RATE_MS_MIN = 2_000;
 
-/** Whole minutes from one minute on. */
+/** Rounds a duration to whole minutes if it is at least one minute. */
 function roughly(seconds: number): number {
   return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
 }

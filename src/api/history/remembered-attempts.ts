@@ -1,33 +1,38 @@
-/** A refused request, a read of a secret, or a write whose entry was not committed. */
+/**
+ * Holds in memory the entries of the audit trail that are not in the Raft log, and that only this member
+ * knows.
+ */
+
+/** A refused request, a read of a secret, or a write whose audit entry could not be committed. */
 export interface RememberedAttempt {
   readonly id: number;
   readonly atMs: number;
-  /** See `Caller.by`. Null: unknown. */
+  /** The caller, as in `Caller.by`. Null if the caller is unknown. */
   readonly by: string | null;
   readonly byName: string | null;
   readonly address: string | null;
   readonly request: string;
-  /** The keys in the request's body. */
+  /** The keys in the body of a refused request, without their values. */
   readonly named: readonly string[];
-  /** The status of the answer. Null: there was none. */
+  /** The HTTP status of the answer. Null if the entry has no such status, as for a rejected TLS handshake. */
   readonly status: number | null;
-  /** The reason for the refusal. Null: it was not refused. */
+  /** The code of the refusal. Null if the request was not refused. */
   readonly code: string | null;
-  /** Details that the client did not get. Null: none. */
+  /** Details that the client did not receive. Null if there are none. */
   readonly why: string | null;
-  /** It is a write that was carried out, for this reason of its author. */
+  /** Present for a write that was carried out. `reason` is the reason that its author gave. */
   readonly change?: { readonly reason: string | null };
 }
 
 const ATTEMPTS_MAX = 1000;
 
-/** The latest refusals since this member started. Its log has all of them. */
+/** The latest attempts since this member started. The member's log has all of them. */
 export class RememberedAttempts {
   readonly #attempts: RememberedAttempt[] = [];
   #lastId = 0;
 
   add(attempt: Omit<RememberedAttempt, "id">): RememberedAttempt {
-    // Based on the time, so that ids still increase after a restart.
+    // The id is based on the time, so that ids still increase after a restart.
     this.#lastId = Math.max(this.#lastId + 1, Math.floor(attempt.atMs));
     const remembered = { ...attempt, id: this.#lastId };
     this.#attempts.push(remembered);
@@ -35,7 +40,7 @@ export class RememberedAttempts {
     return remembered;
   }
 
-  /** Entries after `afterId`, oldest first. */
+  /** Returns the entries after `afterId`, oldest first. */
   after(afterId: number): readonly RememberedAttempt[] {
     return this.#attempts.filter(({ id }) => id > afterId);
   }

@@ -1,3 +1,4 @@
+/** Authenticates API requests, and checks the caller's scopes against what an endpoint requires. */
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
 import type { IdentitySpec, Scope } from "../../cluster/identity/identity.ts";
 import { isCertificateAuthor } from "../../cluster/identity/identity.ts";
@@ -8,25 +9,28 @@ import { ApiProblem } from "./problem.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
- * Where a request arrived. `local`: the Unix socket, which only the member's owner can open (mode 0600). `in-clear`:
- * without TLS, so a token in the request is no longer secret.
+ * The listener on which a request arrived. `local` is the Unix socket, which only the member's system user
+ * can open (mode 0600). `in-clear` is a listener without TLS, so a token in such a request has been exposed.
  */
 export type Origin = "local" | "network" | "in-clear";
 
-/** Who sent a request, and with which scopes. */
+/** The sender of a request, with its scopes. */
 export interface Caller {
-  /** A token's id, `issuer#subject` of an identity provider, `x509:subject<issuer` of a certificate, or `local`. */
+  /**
+   * The caller's identity: a token's id, `issuer#subject` of an identity provider, `x509:subject<issuer` of a
+   * certificate, or `local`.
+   */
   readonly by: string;
   /** A caller may do what any of these scopes allows. */
   readonly scopes: readonly Scope[];
-  /** The person's name, from the identity provider. Absent: unknown. */
+  /** The person's name, from the identity provider. Absent if the name is not known. */
   readonly name?: string;
   /**
-   * For an identity provider's token or a client certificate: the settings that accepted it, and its end by the wall
-   * clock.
+   * Set if the caller has an identity provider's token or a client certificate: the identity settings that
+   * accepted the credential, and its expiry by the wall clock.
    */
   readonly vouched?: { readonly settings: IdentitySpec | undefined; readonly endsAtMs: number };
-  /** The session of the console, if the request has a ticket. */
+  /** The web console's session, if the request carries a console ticket. */
   readonly session?: Session;
 }
 
@@ -34,8 +38,8 @@ export interface Caller {
 export type Need = "none" | "local" | Scope;
 
 /**
- * The scopes that each scope includes. `operator` (the cluster) and `access` (who may connect to PostgreSQL, and as
- * whom) do not include each other.
+ * The scopes that each scope includes. `operator` (the cluster) and `access` (who may connect to PostgreSQL,
+ * and as whom) do not include each other.
  */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
   health: ["health"],
@@ -46,13 +50,13 @@ const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
   admin: ["health", "viewer", "operator", "access", "dba", "admin"],
 };
 
-/** Whether one of these scopes includes the required one. */
+/** Checks whether one of the scopes includes the required one. */
 export function mayDo(scopes: readonly Scope[], need: Scope): boolean {
-  // An older release does not know scopes that were added later. They allow nothing there.
+  // A scope that a later release has added is missing from the table, and allows nothing on this member.
   return scopes.some((scope) => (INCLUDED[scope] ?? []).includes(need));
 }
 
-/** The caller's scopes, for refusals. */
+/** Formats the caller's scopes for the message of a refusal. */
 export function scopesText({ scopes }: Caller): string {
   return scopes.length === 0 ? "none" : scopes.map((scope) => `'${scope}'`).join(" and ");
 }
@@ -65,11 +69,12 @@ const LOCAL: Caller = { by: "local", scopes: ["admin"] };
 /**
  * Authenticates and authorizes a request.
  *
- * @param tokens null before the cluster is formed: only the Unix socket is accepted then.
+ * @param tokens the cluster's tokens. Null before the cluster is formed, when only the Unix socket is
+ * accepted.
  * @param wallMs this member's wall clock, for the expiry of tokens.
- * @param known the caller that an identity provider, a client certificate or a ticket proves; null: only guacamole's own tokens
- *   count.
- * @throws {ApiProblem} 401 without a valid token, 403 if its scopes do not include `need`.
+ * @param known the caller that an identity provider, a client certificate or a console ticket has
+ * authenticated. If null, the request needs one of guacamole's tokens.
+ * @throws {ApiProblem} 401 without a valid token, 403 if the caller's scopes do not include `need`.
  */
 export function authorize(
   need: Need,
@@ -128,12 +133,15 @@ function identify(authorization: string | null, tokens: readonly ApiToken[] | nu
   throw invalidToken();
 }
 
-/** The text after `Bearer`, or null. */
+/** Returns the token after `Bearer` in an Authorization header, or null if there is none. */
 export function bearerIn(authorization: string | null): string | null {
   return /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1] ?? null;
 }
 
-/** The same answer for every fault, so that nobody can guess ids or the form of an issuer's tokens from it. */
+/**
+ * Creates the 401 for an invalid token. The answer is the same for every defect, so that nobody can guess ids
+ * or the format of an issuer's tokens from it.
+ */
 export function invalidToken(by: string | null = null, why: string | null = null): ApiProblem {
   const detail = "The token is not valid here.";
   return unauthorized(
@@ -146,15 +154,15 @@ export function invalidToken(by: string | null = null, why: string | null = null
 }
 
 /**
- * For genuine tokens only.
+ * Creates the 401 for an expired token. Use it only after the token has proved genuine.
  *
- * @param hint how to get another one.
+ * @param hint how to get another token.
  */
 export function expiredToken(by: string | null, hint: string, why: string | null = null): ApiProblem {
   return unauthorized("token-expired", "The token has expired.", hint, by, why);
 }
 
-/** A 401. `by` and `why` are only for the audit trail. */
+/** Creates a 401. `by` and `why` go only into the audit trail, not into the answer. */
 export function unauthorized(
   code: ProblemCode,
   detail: string,

@@ -7,7 +7,7 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
-/** Asks the primary's member. The error says why there is no answer. */
+/** Sends a host call to the member that runs the primary. The error says why there is no answer. */
 export async function askPrimary<Request, Answer>(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -24,7 +24,7 @@ export async function askPrimary<Request, Answer>(
   return report.ok ? report : err(`the primary ${name} does not report it: ${report.error}`);
 }
 
-/** How roles stand with the poolers. */
+/** Asks the primary whether the poolers admit or refuse the roles in the question. */
 export function askStandings(ports: ApiPorts, snapshot: ClusterSnapshot, question: RolesQuestion) {
   return askPrimary(ports, snapshot, JUDGE_ROLES, question);
 }

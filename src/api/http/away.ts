@@ -1,13 +1,14 @@
 /**
- * A member that starts refuses every request, and so does the supervisor that answers for one that is busy or stopped. Nothing was done
- * then, and a moment later the member itself may answer.
+ * Lets a client retry a request that a member has refused only temporarily. A member that is starting refuses
+ * every request, and so does the supervisor when it answers in place of a busy or stopped member. Such a
+ * request had no effect, and a moment later the member itself may answer.
  */
 import { setTimeout } from "node:timers/promises";
 import type { HttpAnswer } from "../../system/http.ts";
 
 const AGAIN_MS = 200;
 
-/** How long to go on asking. */
+/** The period during which a request is retried. */
 export class Patience {
   readonly #untilMs: number;
 
@@ -15,7 +16,7 @@ export class Patience {
     this.#untilMs = performance.now() + durationMs;
   }
 
-  /** Resolves when it is time to ask again. False: the time is over. */
+  /** Waits until the next retry is due. Returns false at once if the period is over. */
   async wait(): Promise<boolean> {
     if (performance.now() >= this.#untilMs) return false;
     await setTimeout(AGAIN_MS);
@@ -23,7 +24,7 @@ export class Patience {
   }
 }
 
-/** Whether the member refused only for the moment. */
+/** Checks whether the answer is the temporary refusal with the code `starting`. */
 export function isAway({ status, text }: HttpAnswer): boolean {
   return status === 503 && /"code":\s*"starting"/.test(text);
 }

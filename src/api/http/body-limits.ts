@@ -1,23 +1,38 @@
-/** What a body may cost. The limits follow from the caller's rights, so they are known before a byte of it is read. */
+/**
+ * The limits on the size of a request's body. They follow from the caller's scopes, so they are known before
+ * any of the body is read.
+ */
 import { type Caller, mayDo } from "./access.ts";
 import type { ApiProblem } from "./problem.ts";
 
 export interface BodyLimits {
   readonly bytes: number;
-  /** Fields and items, at all levels. One takes two bytes of text, and hundreds of bytes of memory while it is checked. */
+  /**
+   * The limit on object fields and array items, summed over all levels. One entry can take as little as two
+   * bytes of text, but hundreds of bytes of memory during validation.
+   */
   readonly entries: number;
-  /** The answer to a larger body, if its size shows that the caller may not send it. Absent: 413. */
+  /**
+   * The answer to a larger body, if that size shows that the caller lacks the scope for the request. If
+   * absent, the answer is 413.
+   */
   readonly refusal?: Pick<ApiProblem["parts"], "status" | "code" | "hint">;
 }
 
-/** Without a token. Only requests to join arrive like that, and they need less than a quarter of it. */
+/**
+ * The limits for a caller without a token. Only requests to join arrive without one, and they need less than
+ * a quarter of the limits.
+ */
 export const STRANGER_LIMITS: BodyLimits = { bytes: 32 * 1024, entries: 10_000 };
-/** With a token. */
+/** The default limits for a caller with a token. */
 export const USUAL_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 10_000 };
-/** Room for the largest change that fits into one entry of the log. */
+/** The limits that allow the largest change that fits into one Raft log entry. */
 export const BULK_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 200_000 };
 
-/** Only roles, databases and rules for connections come in thousands. */
+/**
+ * Checks whether the caller gets `BULK_LIMITS`. Only roles, databases and `pg_hba.conf` rules come in
+ * thousands, and they need the scope `access`.
+ */
 export function maySendBulk({ scopes }: Caller): boolean {
   return mayDo(scopes, "access");
 }

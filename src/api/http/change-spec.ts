@@ -1,6 +1,6 @@
 /**
- * Changes the settings of the cluster. Each change is made for one version of them, and made again if somebody else
- * was faster.
+ * Changes the cluster's spec with optimistic concurrency control. Each change is based on one generation of
+ * the spec, and is prepared again if another change was committed first.
  */
 import type { Change } from "../../cluster/command.ts";
 import { COMMAND_BYTES_MAX } from "../../cluster/command-codec.ts";
@@ -20,17 +20,17 @@ import {
   withoutUnchangedRoles,
 } from "./submit.ts";
 
-/** A change that is checked, and made for one version of the spec. */
+/** A validated change that is based on one generation of the spec. */
 export interface Prepared<Result = undefined> {
-  /** Null: nothing differs. */
+  /** Null if the request would change nothing. */
   readonly change: Change | null;
-  /** For the answer to the client. */
+  /** Data that the endpoint needs for its answer to the client. */
   readonly result?: Result;
-  /** For the history, unless the caller gives a reason. */
+  /** The default reason for the history, which is used if the caller gives none. */
   readonly reason?: string;
 }
 
-/** The change from the spec of `state` to this one. */
+/** Returns the change that replaces the spec of the given state by `spec`. */
 export function toSpec({ generation }: ClusterState, spec: ClusterSpec): { readonly change: Change } {
   return { change: { kind: "change-spec", generation, spec } };
 }
@@ -39,33 +39,42 @@ type Prepare<Result> = (snapshot: ClusterSnapshot) => Prepared<Result> | Promise
 
 interface Conditions {
   readonly ifMatch?: string | null;
-  /** Refuses whatever would be refused, and commits nothing. */
+  /** If true, the change is validated and refused as usual, but nothing is committed. */
   readonly isDryRun?: boolean;
 }
 
 interface Changed<Result> {
-  /** The cluster after the change; for a dry run, the one that it was made for. */
+  /** The cluster after the change. For a dry run, the cluster on which the change is based. */
   readonly snapshot: ClusterSnapshot;
-  /** Of a dry run: the state as it would be. */
+  /** The state that the change would produce. It is set only for a dry run. */
   readonly tried?: ClusterState;
-  /** Absent if the request was committed before. */
+  /**
+   * The `result` of the prepared change. Absent if an earlier request with the same key has committed the
+   * change.
+   */
   readonly result?: Result | undefined;
 }
 
-/** How often others may be faster before the request is refused. */
+/** How many times a change is retried after losing to other changes, before the request is refused. */
 const ATTEMPTS_MAX = 200;
-/** The next change does not wait longer than this for one that is held up by a slow server. */
+/**
+ * The longest time for which a change holds up the next one in the queue, for example while a slow server
+ * validates it.
+ */
 const TURN_MS_MAX = 1_000;
 
 /**
- * Commits the change that `prepare` makes from the present settings. With `If-Match` a newer version leads to a refusal;
- * without it the change is made again for the newer version. Changes through this member take turns, or else quick
- * ones would always overtake one that every PostgreSQL has to check.
+ * Commits the change that `prepare` derives from the current spec. If another change is committed first, a
+ * request with `If-Match` is refused, and any other request is prepared again for the newer generation.
+ * Changes through this member are queued, because otherwise quick changes would always overtake one that
+ * every PostgreSQL has to validate.
  *
- * A repeated request gets the answer of the first one. Since that one may have needed several attempts, each attempt
- * has an id of its own, and is proposed only after the previous one was refused.
+ * A repeated request gets the answer of the first request. The first request may have needed several
+ * attempts, so each attempt has a separate command id, and is proposed only after the previous attempt was
+ * refused.
  *
- * @throws {ApiProblem} the errors of `prepare` and `submit`, 412 if `If-Match` names another version, and 413.
+ * @throws {ApiProblem} the errors of `prepare` and `submit`, 412 if `If-Match` names another generation, and
+ * 413 if the change is too large.
  */
 export function changeSpec<Result>(
   ports: ApiPorts,
@@ -77,10 +86,13 @@ export function changeSpec<Result>(
   return conditions.isDryRun === true ? change() : inTurn(ports, change);
 }
 
-/** When the next change may begin, for each member's API. */
+/** For each member's API, the promise that resolves when the next queued change may start. */
 const turns = new WeakMap<ApiPorts, Promise<void>>();
 
-/** Turns are only for fairness. Correctness rests on the version that each change is made for. */
+/**
+ * Runs the change after the previous one has finished, or has run for `TURN_MS_MAX`. The queue only provides
+ * fairness. Correctness rests on the generation on which each change is based.
+ */
 async function inTurn<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> {
   const before = turns.get(ports);
   const next = Promise.withResolvers<void>();
@@ -125,10 +137,10 @@ async function changeNow<Result>(
   }
 }
 
-/** Room for the author and the reason in the same command. */
+/** The space in a command that is reserved for its author and reason. */
 const COMMAND_HEAD_BYTES = 8 * 1024;
 
-/** @throws {ApiProblem} 413 if the change is too large for one log entry. */
+/** @throws {ApiProblem} 413 if the change is too large for one Raft log entry. */
 function requireOneCommand(change: Change): void {
   const bytes = Buffer.byteLength(JSON.stringify(change));
   if (bytes <= COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES) return;
@@ -158,8 +170,9 @@ function attemptOf(changeRequest: ChangeRequest, attempt: number): ChangeRequest
 }
 
 /**
- * The number of the next attempt, from 1. Null: an attempt was committed before. @throws {ApiProblem} 409 as in the
- * first answer.
+ * Returns the number of the next attempt, from 1, after the attempts of earlier requests with the same key.
+ * Returns null if one of those attempts was committed.
+ * @throws {ApiProblem} 409 if the earlier request was refused, with the same problem as then.
  */
 async function nextAttempt(
   ports: ApiPorts,

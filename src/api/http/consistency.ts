@@ -5,7 +5,7 @@ import { ApiProblem } from "./problem.ts";
 import { readSnapshot, requireConsensus } from "./read-snapshot.ts";
 import { PROPOSE_DEADLINE_MS } from "./submit.ts";
 
-/** How current the answer of a read must be. */
+/** The query parameter that chooses how current the answer of a read must be. */
 export const CONSISTENCY = {
   consistency: t.Optional(
     t.Union([t.Literal("local"), t.Literal("linearizable")], {
@@ -17,10 +17,11 @@ export const CONSISTENCY = {
 };
 
 /**
- * The present snapshot. With `linearizable` it includes every change that was committed before the call, through any
- * leader. That writes nothing to the log.
+ * Returns the current snapshot. With `linearizable` the snapshot includes every change that any leader
+ * committed before the call. That guarantee needs no write to the Raft log.
  *
- * @throws {ApiProblem} 503 `no-leader` if no member can confirm the state in time; as `readSnapshot` does.
+ * @throws {ApiProblem} 503 `no-leader` if no member can confirm the state in time, and the errors of
+ * `readSnapshot`.
  */
 export async function readSnapshotWith(
   ports: ApiPorts,

@@ -1,14 +1,17 @@
+/** Formats, parses and verifies API tokens and join tokens. */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { err, ok, type Result } from "../../base/result.ts";
 
-/** A token as its owner has it. The cluster stores only the id and the secret's hash. */
+/** The parts of a token as its owner has it. The cluster stores only the id and the secret's hash. */
 export interface TokenParts {
   readonly id: string;
   readonly secret: string;
 }
 
 export interface JoinTokenParts extends TokenParts {
-  /** SHA-256 of the cluster CA's certificate (DER), hexadecimal. The joining member trusts only this CA. */
+  /**
+   * The hexadecimal SHA-256 of the cluster CA's certificate (DER). The joining member trusts only this CA.
+   */
   readonly caFingerprint: string;
 }
 
@@ -19,7 +22,7 @@ export function formatToken({ id, secret }: TokenParts): string {
   return `gcm_${id}_${secret}`;
 }
 
-/** The error never contains the text, which may be a mistyped secret. */
+/** Parses an API token. The error never contains the text, which may be a mistyped secret. */
 export function parseToken(text: string): Result<TokenParts, string> {
   const match = TOKEN.exec(text);
   if (match === null) return err("this is not a token (tokens look like gcm_ID_SECRET)");
@@ -30,7 +33,7 @@ export function formatJoinToken({ id, secret, caFingerprint }: JoinTokenParts): 
   return `gcm_join.${id}.${secret}.${caFingerprint}`;
 }
 
-/** The error never contains the text. */
+/** Parses a join token. The error never contains the text, which may be a mistyped secret. */
 export function parseJoinToken(text: string): Result<JoinTokenParts, string> {
   const match = JOIN_TOKEN.exec(text);
   if (match === null) {
@@ -41,12 +44,15 @@ export function parseJoinToken(text: string): Result<JoinTokenParts, string> {
   return ok({ id: match[1] ?? "", secret: match[2] ?? "", caFingerprint: match[3] ?? "" });
 }
 
-/** SHA-256, hexadecimal, as it is stored. Secrets are long and random, so they need neither salt nor stretching. */
+/**
+ * Returns the hexadecimal SHA-256 of a secret, as the cluster stores it. Secrets are long and random, so they
+ * need neither salt nor stretching.
+ */
 export function hashSecret(secret: string): string {
   return createHash("sha256").update(secret).digest("hex");
 }
 
-/** Compares in constant time. */
+/** Compares the secret's hash with the stored hash in constant time. */
 export function secretMatches(secret: string, secretHash: string): boolean {
   const given = Bun.SHA256.hash(secret, new Uint8Array(32));
   const kept = Buffer.from(secretHash, "hex");
@@ -54,12 +60,16 @@ export function secretMatches(secret: string, secretHash: string): boolean {
 }
 
 /**
- * For this server name (SNI) the API shows a certificate of the cluster's own CA, even if it has another one for
- * clients: a joining member trusts only that CA. No resolver answers for this name (RFC 6761, RFC 9476).
+ * For this server name (SNI) the API presents a certificate of the cluster's CA, even if it has a custom
+ * certificate for clients, because a joining member trusts only that CA. No DNS resolver answers for this
+ * name (RFC 6761, RFC 9476).
  */
 export const CLUSTER_SERVER_NAME = "member.guacamole.internal";
 
-/** SHA-256 of a certificate (DER), hexadecimal: `openssl x509 -fingerprint -sha256` without the colons. */
+/**
+ * Returns the hexadecimal SHA-256 of a certificate (DER), like `openssl x509 -fingerprint -sha256` without
+ * the colons.
+ */
 export function certificateFingerprint(pem: string): string {
   const base64 = pem.replace(/-----[A-Z ]+-----/g, "").replace(/\s+/g, "");
   return createHash("sha256").update(Buffer.from(base64, "base64")).digest("hex");

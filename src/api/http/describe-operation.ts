@@ -1,4 +1,4 @@
-/** A long-running operation as the API shows it. */
+/** Builds the API's document for a long-running operation. */
 
 import { operationById } from "../../cluster/history/operations.ts";
 import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
@@ -39,7 +39,10 @@ function describeErasure({ removed, featureLevel }: ClusterState, { kind, member
   return gone === undefined ? {} : { isErased: gone.isErased === true };
 }
 
-/** A member leaves the Raft group before the entry that ends its removal, so its own state still has the operation as running. */
+/**
+ * Reports this member's own removal as succeeded. A member leaves the Raft group before the log entry that
+ * finishes its removal, so its cluster state still has the operation as running.
+ */
 function describeOwnRemoval({ selfId, ownRemoval, nowWallMs }: ClusterSnapshot, operation: Operation) {
   const { kind, memberId, status } = operation;
   if (ownRemoval == null || kind !== "remove" || memberId !== selfId || status === "failed") return {};
@@ -47,13 +50,19 @@ function describeOwnRemoval({ selfId, ownRemoval, nowWallMs }: ClusterSnapshot, 
   return { ...ownRemoval, status: "succeeded", phase: "succeeded", finishedAt } as const;
 }
 
-/** The name of the token with this id, if it has one. */
+/**
+ * Returns the name of the token whose id is `by`, as the field `byName`. The result is empty if there is no
+ * such token, or it has no name.
+ */
 export function describeAuthor({ tokens }: ClusterState, by: string): { readonly byName?: string } {
   const byName = tokens.find(({ id }) => id === by)?.name;
   return byName === undefined ? {} : { byName };
 }
 
-/** @throws {ApiProblem} 404 */
+/**
+ * Returns the document of the operation with this id.
+ * @throws {ApiProblem} 404 if the operation is not stored.
+ */
 export function showOperation(snapshot: ClusterSnapshot, id: string): OperationDocument {
   const operation = operationById(snapshot.state, id);
   if (operation !== undefined) return describeOperation(snapshot, operation);

@@ -1,17 +1,18 @@
 /**
- * An endpoint of the API is one declaration. Its kind decides what it gets without asking:
+ * Each endpoint of the API is one declaration. Its kind decides which behaviour it gets automatically:
  *
- * | kind         | for                                       | it gets                                                   |
- * | ------------ | ----------------------------------------- | --------------------------------------------------------- |
- * | `read`       | an answer from the cluster state          | `?consistency`; an ETag if the spec is changed there      |
- * | `command`    | one change of the cluster state           | Idempotency-Key, audit entry; a price, `?dryRun`          |
- * | `operation`  | a change that begins long work            | the same, and 202 with the operation and its `Location`   |
- * | `specChange` | a change of the spec                      | the same, and If-Match, ETag, retries, `?dryRun`          |
- * | `onHost`     | long work on one member's host            | the same, by an operation that is recorded first          |
- * | `action`     | a write that fits none of these           | an audit entry, also if it commits nothing                |
- * | `plain`      | files and health checks, without a cluster | nothing                                                  |
+ * | kind         | for                                        | it gets                                                 |
+ * | ------------ | ------------------------------------------ | ------------------------------------------------------- |
+ * | `read`       | an answer from the cluster state           | `?consistency`; an ETag if it shows a part of the spec  |
+ * | `command`    | one change of the cluster state            | Idempotency-Key, audit entry; the impact, `?dryRun`     |
+ * | `operation`  | a change that starts long-running work     | as `command`, and 202 with the operation and `Location` |
+ * | `specChange` | a change of the spec                       | key, audit entry, If-Match, ETag, retries, `?dryRun`    |
+ * | `onHost`     | long-running work on one member's host     | key and audit entry, by an operation recorded first     |
+ * | `action`     | a write that fits no other kind            | an audit entry, even if it commits nothing              |
+ * | `plain`      | files and health checks, without a cluster | nothing                                                 |
  *
- * Every kind gets the check of its scope and of its input, its OpenAPI entry, and its types in the command line's client.
+ * Every kind gets the check of its scope and of its input, and its OpenAPI entry. All but `plain` get their
+ * types in the command line's client.
  */
 
 import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
@@ -50,61 +51,84 @@ type Route<Method extends string> = `${Method} /${string}`;
 type WriteRoute = Route<"POST" | "PUT" | "PATCH" | "DELETE">;
 type Awaitable<T> = T | Promise<T>;
 
-/** Schemas by HTTP status. The lowest status is the usual one; `reply.status` chooses another. */
+/**
+ * The schemas of the answers, by HTTP status. The lowest status is the default, and a handler chooses another
+ * with `reply.status`.
+ */
 type Answers = Readonly<Record<number, TSchema>>;
 type Answer<A extends Answers> = Static<A[keyof A & number]>;
 
 type Fields = Readonly<TProperties>;
 type None = Record<never, never>;
 
-/** The parts that every kind declares. */
+/** The fields that every kind of endpoint declares. */
 interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
   readonly scope: Need;
-  /** Null: not in the OpenAPI document. */
+  /** The endpoint's group in the OpenAPI document. If null, the document omits the endpoint. */
   readonly group: Group | null;
   readonly summary: string;
   readonly description?: string | undefined;
-  /** The variable parts of the path. */
+  /** The schemas of the path's variable parts. */
   readonly params?: P;
   readonly query?: Q;
-  /** Absent: the body is ignored. */
+  /** The schema of the body. If absent, the body is ignored. */
   readonly body?: B;
   /** The endpoint refuses an empty body, although the schema requires no field. */
   readonly needsBody?: true;
-  /** `text`: the body may also be plain text, which becomes the field `text`. */
+  /** With `text`, the body may also be plain text, which the handler gets as the field `text`. */
   readonly takes?: "text";
-  /** Absent: the usual ones for the caller. */
+  /** Returns the limits for the body. If absent, the default limits for the caller apply. */
   limits?(ports: ApiPorts, caller: Caller): BodyLimits;
   /**
-   * For the scope `none`: checks a credential that is no API token, before the body is read. Such requests come each second, so only
-   * wrong credentials are logged. @throws {ApiProblem} 401
+   * For an endpoint with the scope `none`, checks a credential other than an API token, before the body is
+   * read. Such requests arrive every second, so only those with wrong credentials are logged.
+   * @throws {ApiProblem} 401
    */
   authenticate?(ports: ApiPorts, request: Request): void;
-  /** Headers that the endpoint itself reads, in lower case. */
+  /** The request headers that the endpoint itself reads, with names in lower case. */
   readonly headers?: Fields;
-  /** The media type of an answer that is not JSON. With `answers`, the request's `Accept` chooses. */
+  /**
+   * The media type of an answer that is not JSON. If the endpoint also has `answers`, the request's `Accept`
+   * header chooses between the two.
+   */
   readonly produces?: string;
 }
 
 /** The status and headers of a successful answer. */
 export interface Reply {
   status?: number;
-  /** The version of the spec that the answer shows. */
+  /** The generation of the spec that the answer shows, as an ETag. */
   etag?: string;
   readonly headers: Record<string, string>;
 }
 
-/** What the subjects say of a change's consequences. The router supplies it, because this folder loads no subject. */
+/**
+ * The functions that describe the impact of a change. The router supplies them, because they belong to
+ * subjects such as failover and backup, which this folder must not import.
+ */
 export interface Impact {
+  /** Queries the members, and returns the impact that the change would have. */
   lookUpPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): Promise<PriceDocument>;
+  /**
+   * Starts the same lookup without holding up the change. The returned function gives the impact for the
+   * answer.
+   */
   beginPrice(ports: ApiPorts, snapshot: ClusterSnapshot, asked: AskedChange): () => Promise<PriceDocument>;
-  /** Runs before the commit, and may refuse it. @param request is null for a dry run. */
+  /**
+   * Returns notices on the harmful effects of a change of the spec. It runs before the commit, and may refuse
+   * the change by throwing.
+   * @param request is null for a dry run.
+   */
   announceChange(
     ports: ApiPorts,
     snapshot: ClusterSnapshot,
     change: Change | null,
     request: Request | null,
   ): Promise<readonly string[]>;
+  /**
+   * Returns a notice, with its impact, for each change that the cluster will make automatically because of
+   * the new spec.
+   */
   announceUnattended(
     ports: ApiPorts,
     before: ClusterState,
@@ -122,13 +146,16 @@ export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly body: Static<B>;
   readonly request: Request;
   readonly reply: Reply;
-  /** Reports a step that stays even if a later one fails. Every later error then says so. */
+  /**
+   * The handler calls this after a step that stays in effect even if a later step fails. Every later error
+   * then reports that the request was partly done.
+   */
   readonly onChange: () => void;
-  /** Puts a request into this member's own audit trail, because its entry was not committed. */
+  /** Records a request in this member's local audit trail, because its audit entry could not be committed. */
   readonly onUncommitted: (author: Author, why: string) => void;
 }
 
-/** A call, with the cluster at one moment. */
+/** A call, together with a snapshot of the cluster. */
 export interface ClusterCall<
   P extends Fields = Fields,
   Q extends Fields = Fields,
@@ -138,7 +165,7 @@ export interface ClusterCall<
   readonly state: ClusterState;
 }
 
-/** The types of a request and its answer, for clients. */
+/** The types of a request and its answer, from which the typed client is derived. */
 export interface Contract<
   Params = unknown,
   Query = unknown,
@@ -153,17 +180,20 @@ export interface Contract<
   readonly takesKey: Key;
 }
 
-/** A declaration as the router uses it. */
+/** An endpoint's declaration in the form that the router uses. */
 export interface Endpoint<R extends string = string, C extends Contract = Contract> extends Declaration {
   readonly kind: "read" | "command" | "operation" | "specChange" | "onHost" | "action" | "plain";
   readonly route: R;
   readonly answers?: Answers;
-  /** Whether a repeated request with the same Idempotency-Key takes effect once. */
+  /**
+   * Whether the endpoint accepts an Idempotency-Key, so that a repeated request with the same key takes
+   * effect only once.
+   */
   readonly takesKey?: boolean;
-  /** The answer contains a secret, so the audit trail records the read. */
+  /** Whether the answer contains a secret, in which case the audit trail records the read. */
   readonly isSecret?: boolean;
   handle(call: Call): unknown;
-  /** Only a type. */
+  /** This field only carries the contract's type, and is never set. */
   readonly contract?: C;
 }
 
@@ -178,13 +208,17 @@ type Declared<
 
 interface Repeatable<P extends Fields, Q extends Fields, B extends TSchema> extends Declaration<P, Q, B> {
   /**
-   * An Idempotency-Key counts for one caller, method and URL. This text stands for method and URL in the command's
-   * id. Endpoints of a release keep theirs, so that its members recognize a repeated request; new ones need none.
+   * The text that replaces the method and URL in the command's id. An Idempotency-Key is valid for one
+   * caller, method and URL. A released endpoint keeps its text, so that members of that release recognize a
+   * repeated request. A new endpoint needs none.
    */
   readonly repeatAs?: string | ((call: NoInfer<Call<P, Q, B>>) => string);
 }
 
-/** Answers from the cluster state, and changes nothing. A question that has a body is a POST. */
+/**
+ * Declares an endpoint that answers from the cluster state, and changes nothing. A query that needs a body is
+ * a POST.
+ */
 export function read<
   const R extends Route<"GET" | "POST">,
   A extends Answers,
@@ -213,18 +247,23 @@ export function read<
 
 interface Changing<P extends Fields, Q extends Fields, B extends TSchema> extends Repeatable<P, Q, B> {
   /**
-   * Checks the request, and makes the change. It does not run for a repeated request. Null: there is nothing to commit.
+   * Validates the request, and returns the change to commit, or null if there is nothing to commit. It does
+   * not run for a repeated request.
    *
-   * @param id of the command, and of the operation that it begins.
+   * @param id the id of the command, and of the operation that the command starts.
    */
   change(call: NoInfer<ClusterCall<P, Q, B>>, id: string): Awaitable<Change | null>;
-  /** The answer has the price of this; null: it has none. If `query` declares `dryRun`, a request with it is checked and answered, and commits nothing. */
+  /**
+   * Returns the planned change whose impact the answer reports in its field `price`, or null if the answer
+   * reports no impact. If `query` declares `dryRun`, a request with that parameter is validated and answered,
+   * and commits nothing.
+   */
   price?(call: NoInfer<ClusterCall<P, Q, B>>): AskedChange | null;
-  /** Adds to each refusal, also to that of the state machine. */
+  /** Adds an explanation to each refusal, including a refusal by the state machine. */
   explainRefusal?(problem: ApiProblem, ports: ApiPorts): ApiProblem;
 }
 
-/** Commits one change, and answers from the state after it. */
+/** Declares an endpoint that commits one change, and answers from the cluster state after the commit. */
 export function command<
   const R extends WriteRoute,
   A extends Answers,
@@ -276,7 +315,9 @@ function asksDryRun(declared: Pick<Declaration, "query">, { query }: { readonly 
   return declared.query?.["dryRun"] !== undefined && Reflect.get(query, "dryRun") === "true";
 }
 
-/** Commits a change that begins an operation, and answers with it. */
+/**
+ * Declares an endpoint that commits a change which starts an operation, and answers 202 with that operation.
+ */
 export function operation<
   const R extends WriteRoute,
   P extends Fields = None,
@@ -287,7 +328,10 @@ export function operation<
   return { ...command(route, { ...declared, answers, show: acceptedOperation }), kind: "operation" };
 }
 
-/** Answers 202 with the operation that a command has begun. @throws {ApiProblem} 409 `stale-operation` */
+/**
+ * Answers 202 with the operation that a command has started.
+ * @throws {ApiProblem} 409 `stale-operation` if the operation is not stored any more.
+ */
 export function acceptedOperation(
   { snapshot, reply }: Pick<ClusterCall, "snapshot" | "reply">,
   id: string,
@@ -305,8 +349,9 @@ export function acceptedOperation(
 }
 
 /**
- * Changes the spec. If `query` declares `dryRun`, a request with it is checked and answered, and commits nothing. The answer names the
- * protections that end.
+ * Declares an endpoint that changes the spec. If `query` declares `dryRun`, a request with that parameter is
+ * validated and answered, and commits nothing. The answer's notices name the protections that the change
+ * turns off.
  */
 export function specChange<
   const R extends WriteRoute,
@@ -320,11 +365,13 @@ export function specChange<
   route: R,
   declared: Repeatable<P, Q, B> & {
     readonly answers: A;
-    /** Makes a value that all attempts of one request share. */
+    /** Creates a value that all attempts of one request share. */
     memory?(call: NoInfer<Call<P, Q, B>>): Memory;
-    /** Makes the change for this state. It runs again if another change was faster. */
+    /**
+     * Prepares the change for the call's cluster state. It runs again if another change was committed first.
+     */
     change(call: NoInfer<ClusterCall<P, Q, B>>, memory: NoInfer<Memory>): Awaitable<Prepared<Result>>;
-    /** @param result absent for a repeated request. */
+    /** Builds the answer. @param result the result of `change`, which is undefined for a repeated request. */
     show(
       call: NoInfer<ClusterCall<P, Q, B>>,
       result: NoInfer<Result> | undefined,
@@ -360,18 +407,24 @@ export function specChange<
   };
 }
 
-/** Puts sentences before an answer's `notices`, or into a header if the answer has no such field. */
+/**
+ * Prepends the sentences to an answer's `notices`, or puts them into the header `x-notice` if the answer has
+ * no such field.
+ */
 export function withNotices<Shown>(answer: Shown, sentences: readonly string[], reply: Reply): Shown {
   if (sentences.length === 0) return answer;
   if (isRecord(answer) && Array.isArray(answer["notices"]))
     return { ...answer, notices: [...sentences, ...answer["notices"]] };
-  // A header holds only ASCII, and a role's name may have more.
+  // Other characters are escaped, because a header can hold only ASCII, and a role's name need not be ASCII.
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   reply.headers["x-notice"] = sentences.join(" ").replace(/[^ -~]/g, escaped);
   return answer;
 }
 
-/** Has a member's host do something that is no change of the cluster state. */
+/**
+ * Declares an endpoint that runs work on a member's host, which is not a change of the cluster state. The
+ * work is recorded as an operation.
+ */
 export function onHost<
   const R extends WriteRoute,
   A extends Answers,
@@ -383,9 +436,9 @@ export function onHost<
   declared: Declaration<P, Q, B> & {
     readonly answers: A;
     readonly operationKind: HostOperationKind;
-    /** Checks the request, and changes nothing. */
+    /** Validates the request and returns the work to run, without changing anything. */
     plan(call: NoInfer<ClusterCall<P, Q, B>>): Awaitable<HostWork<NoInfer<Answer<A>>>>;
-    /** Answers a repeated request. */
+    /** Builds the answer to a repeated request, from the operation that the first request started. */
     showAgain(call: NoInfer<ClusterCall<P, Q, B>>, earlier: Operation): Awaitable<NoInfer<Answer<A>>>;
   },
 ): Declared<R, P, Q, B, Answer<A>, true> {
@@ -404,24 +457,26 @@ export function onHost<
 }
 
 /**
- * Commits a change of an `action`.
+ * Commits a change for an `action`.
  *
- * @param repeatAs as in `Repeatable`, for each command of an action that takes a key.
+ * @param repeatAs as in `Repeatable`, for each command of an action that takes an Idempotency-Key.
  */
 type Commit = (change: Change, repeatAs?: string) => Promise<void>;
 
 /**
- * Gives an `action` its audit entry without needing a majority: if it cannot be committed soon, this member keeps it.
+ * Records the audit entry of an `action` without depending on a Raft majority: if the entry cannot be
+ * committed soon, this member stores it locally.
  *
- * @param change is committed with the entry.
- * @param instead runs if that fails. If it throws, there is no entry.
- * @returns whether it was committed.
+ * @param change a change that is committed with the entry.
+ * @param instead a fallback that runs if the commit fails. If the fallback throws, no entry is recorded.
+ * @returns whether the entry was committed.
  */
 type Recorder = (author: Author, change?: Change, instead?: () => void) => Promise<boolean>;
 
 /**
- * A write that fits no other kind. Above all, one whose answer has a new secret: the secret is not stored, so a
- * repeated request could not get the first answer, and the endpoint takes no Idempotency-Key.
+ * Declares a write that fits no other kind, above all one whose answer contains a new secret. Such a secret
+ * is not stored, so a repeated request could not get the first answer, and that endpoint takes no
+ * Idempotency-Key.
  */
 export function action<
   const R extends WriteRoute,
@@ -462,17 +517,21 @@ export function action<
         return false;
       };
       const answer = await declared.run(call, commit, record);
-      // Without a token a host forms or joins a cluster, which commits by itself.
+      // An action that has committed nothing still gets an audit entry. Actions that need no token are
+      // exempt, because they form or join a cluster, which makes its own commits.
       if (!hasEntry && declared.scope !== "none" && declared.scope !== "local") await record(caller);
       return answer;
     },
   };
 }
 
-/** Typed clients have no use for it. */
+/** An endpoint without a contract, because the typed client does not call it. */
 type PlainEndpoint = Endpoint & { readonly kind: "plain" };
 
-/** A read that makes its own answer, also on a member without a cluster. */
+/**
+ * Declares a read whose handler builds the whole answer. It also works on a member that belongs to no
+ * cluster.
+ */
 export function plain<Q extends Fields = None>(
   route: `${"GET" | "HEAD" | "OPTIONS"} ${string}`,
   declared: Declaration<None, Q> &
@@ -497,7 +556,7 @@ function at<C>(snapshot: ClusterSnapshot, call: C): C & Pick<ClusterCall, "snaps
   return { ...call, snapshot, state: snapshot.state };
 }
 
-/** @throws {ApiProblem} as `readSnapshot` does. */
+/** Adds the current snapshot of the cluster to a call. @throws {ApiProblem} the errors of `readSnapshot`. */
 function now<C extends Pick<Call, "ports">>(call: C): C & Pick<ClusterCall, "snapshot" | "state"> {
   return at(readSnapshot(call.ports), call);
 }

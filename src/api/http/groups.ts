@@ -1,4 +1,7 @@
-/** The groups of the API's operations, in the order in which people need them. */
+/**
+ * The groups of endpoints in the OpenAPI document, with their descriptions, in the order in which users need
+ * them.
+ */
 export const GROUPS = {
   cluster:
     "The state of the cluster: its primary and standbys, problems and their reasons, and the replication mode",

@@ -1,4 +1,8 @@
-/** Runs work on a member's host as an operation: recorded with its author before it begins, and once for each Idempotency-Key. */
+/**
+ * Runs work on a member's host as an operation. The operation is recorded with its author before the work
+ * starts, and the work runs once for each Idempotency-Key. If the cluster cannot record the operation, the
+ * work runs without that guarantee.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
 import { operationById } from "../../cluster/history/operations.ts";
@@ -10,25 +14,35 @@ import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { type ChangeRequest, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
 
-/** From this feature level on every member knows these operations. */
+/** The feature level from which every member supports operations for work on a host. */
 const LEVEL = 6;
 
-/** Empty: the work could not be recorded. */
+/** The id of the recorded operation. The object is empty if the operation could not be recorded. */
 export interface OperationId {
   readonly operationId?: string;
 }
 
 export interface HostWork<Answer> {
   readonly member: Member;
-  /** For the event and the operation's log, which every `viewer` reads. */
+  /**
+   * A description of the work for the event and the operation's log, which every caller with the scope
+   * `viewer` can read.
+   */
   readonly detail?: string;
-  /** If it throws, the operation has failed. */
+  /** Does the work. If it throws, the operation is recorded as failed. */
   run(operation: OperationId): Promise<Answer>;
-  /** The last line of the log, if the work is over when `run` returns. Absent: it goes on, and the member ends the operation. */
+  /**
+   * The last line of the operation's log, for work that is complete when `run` returns. If absent, the work
+   * continues, and the member that runs it finishes the operation.
+   */
   readonly ending?: string;
 }
 
-/** The operation that the same request began earlier. @throws {ApiProblem} 409 if that has failed, or is no longer stored. */
+/**
+ * Returns the operation that an earlier request with the same key started, or null if there was no such
+ * request.
+ * @throws {ApiProblem} 409 if that operation has failed, or is not stored any more.
+ */
 export async function begunEarlier(ports: ApiPorts, request: ChangeRequest): Promise<Operation | null> {
   if (!(await wasCommitted(ports, request))) return null;
   const operation = operationById(readSnapshot(ports).state, request.commandId);
@@ -41,7 +55,7 @@ export async function begunEarlier(ports: ApiPorts, request: ChangeRequest): Pro
   );
 }
 
-/** Records the operation, runs the work, and records its failure or its end. */
+/** Records the operation, runs the work, and records its failure or completion. */
 export async function runOnHost<Answer>(
   ports: ApiPorts,
   request: ChangeRequest,
@@ -64,7 +78,11 @@ export async function runOnHost<Answer>(
   }
 }
 
-/** @returns false if the cluster cannot record it now. */
+/**
+ * Commits the start of the operation.
+ * @returns false if the cluster cannot record it now, because its feature level is too low or it has no Raft
+ * leader.
+ */
 async function record(
   ports: ApiPorts,
   request: ChangeRequest,
@@ -78,7 +96,8 @@ async function record(
     const begun = { operationId, operationKind, memberId: member.id, detail, attempt };
     await submit(ports, request, { kind: "begin-host-operation", ...begun });
   } catch (error) {
-    // A cluster without a majority needs its backups most.
+    // The work runs even without a Raft leader, because a cluster that has lost its majority needs its
+    // backups most.
     if (!(error instanceof ApiProblem && error.parts.code === "no-leader")) throw error;
     ports.log.warn("operation.not-recorded", {
       kind: operationKind,
@@ -97,7 +116,10 @@ async function record(
   );
 }
 
-/** If this is not committed, the member ends the operation later. */
+/**
+ * Commits the result of the operation. If the commit fails, the member that ran the work finishes the
+ * operation later.
+ */
 async function finish(
   ports: ApiPorts,
   { commandId: operationId, caller }: ChangeRequest,

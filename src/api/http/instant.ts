@@ -1,18 +1,21 @@
-/** Writes times with their zone, and reads them as people write or paste them: RFC 3339, PostgreSQL's output, and guacamole's own. */
+/**
+ * Formats times with their time zone, and parses times as users type or paste them: RFC 3339, PostgreSQL's
+ * output, and guacamole's output.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 
 const DAY = /^\d{4}-\d{2}-\d{2}$/;
 const INSTANT =
   /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)| ?([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
-/** The maintenance windows are listed with it. */
+/** Matches a leading weekday, with which guacamole lists maintenance windows. */
 const WEEKDAY = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) /;
 const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
 
 /**
- * Reads a time with a zone, which means the same on every host. Seconds are optional. The error ends a sentence that
- * starts with the field's name.
+ * Parses a time with a time zone, which means the same on every host. Seconds are optional. The error
+ * completes a sentence that starts with the field's name.
  *
- * @returns milliseconds of the wall clock.
+ * @returns milliseconds since the Unix epoch.
  */
 export function parseInstant(text: string): Result<number, string> {
   const plain = text.trim().replace(WEEKDAY, "");
@@ -26,19 +29,22 @@ export function parseInstant(text: string): Result<number, string> {
   return isDay(date) && !Number.isNaN(wallMs) ? ok(wallMs) : err(`is not a valid time: ${EXAMPLE}`);
 }
 
-/** A time without a zone gets that of UTC. The digits stay, because PostgreSQL reads a target to the microsecond. */
+/**
+ * Appends the UTC offset to a time that has no time zone. The digits are not changed, because PostgreSQL
+ * reads a recovery target to the microsecond.
+ */
 export function withZone(text: string): string {
   const plain = text.trim().replace(WEEKDAY, "");
   return /[T ]\d{2}:\d{2}[:.\d]*$/i.test(plain) ? `${plain}+00:00` : plain;
 }
 
-/** Like `parseInstant`, or a date, which stands for its beginning in UTC. */
+/** Like `parseInstant`, but also accepts a date, which means 00:00 UTC on that day. */
 export function parseInstantOrDay(text: string): Result<number, string> {
   const plain = text.trim();
   return DAY.test(plain) && isDay(plain) ? ok(Date.parse(`${plain}T00:00:00Z`)) : parseInstant(plain);
 }
 
-/** Excludes dates such as 31 February, which JavaScript moves into the next month. */
+/** Checks whether a date exists. JavaScript would move a date such as 31 February into the next month. */
 function isDay(date: string): boolean {
   const day = new Date(`${date}T00:00:00Z`);
   return !Number.isNaN(day.getTime()) && day.toISOString().startsWith(date);
@@ -49,7 +55,10 @@ const MONTHS = [
   ...["August", "September", "October", "November", "December"],
 ];
 
-/** For dates like 01/03/2027 the error names both meanings. */
+/**
+ * Explains why the text is not a time. For an ambiguous date like 01/03/2027 the explanation names both
+ * readings.
+ */
 function whyNone(text: string): string {
   const [, first = "", second = "", year = ""] = /^(\d{1,2})[./-](\d{1,2})[./-](\d{4})/.exec(text) ?? [];
   const [dayFirst, monthFirst] = [
@@ -67,14 +76,17 @@ export function toInstant(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
-/** `2027-01-31T03:00:00Z`, for sentences. Fields keep their milliseconds. */
+/**
+ * Formats a time as `2027-01-31T03:00:00Z`, without milliseconds, for use in sentences. Fields of documents
+ * keep their milliseconds.
+ */
 export function toSecond(at: number | string): string {
   return new Date(at).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
-/** `2027-01-31 03:00:00 +01:00`, in this zone or else in the local one. */
+/** Formats a time as `2027-01-31 03:00:00 +01:00`, in the given time zone or else in the local one. */
 export function toLocalTime(wallMs: number, timeZone?: string): string {
-  // Swedish dates are written as in ISO 8601.
+  // The Swedish locale is used because it writes dates as in ISO 8601.
   const time = new Date(wallMs).toLocaleString("sv", { timeZone, timeZoneName: "longOffset" });
   return time.replace("−", "-").replace(/GMT$/, "+00:00").replace("GMT", "");
 }

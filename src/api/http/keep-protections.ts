@@ -1,2 +1,6 @@
-/** A request header. With the value `true`, a change that would end a protection, put a role out of the poolers, or harm the users of a published table, is refused, so that a client can ask its user first. */
+/**
+ * A request header that lets a client ask its user before a harmful change. With the value `true`, the member
+ * refuses a change that would turn off a protection, lock a role out of the poolers, or harm the users of a
+ * published table.
+ */
 export const KEEP_PROTECTIONS = "x-keep-protections";

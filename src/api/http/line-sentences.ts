@@ -1,4 +1,4 @@
-/** Sentences for the lines in the log of an operation. */
+/** The sentence for each code that can appear in an operation's log. */
 import type { LineCode, LineFields, OperationLine } from "../../cluster/history/operation-lines.ts";
 import { authorityText, codeText, lookUp, targetText } from "./words.ts";
 
@@ -97,7 +97,10 @@ function endedTokens(count: number): string {
   return `; ${expired} expired with the old CA: 'guacamole member add' creates another`;
 }
 
-/** A line that came with its own text, for example from an older release, keeps it. */
+/**
+ * Returns the text of a line in an operation's log. A line that has its own message, for example from an
+ * older release, keeps that message.
+ */
 export function lineText(line: OperationLine): string {
   if (line.message !== undefined) return line.message;
   return lookUp<string>(LINE_SENTENCES, line.code, line.fields) ?? codeText(line.code, line.fields);

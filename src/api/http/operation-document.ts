@@ -1,4 +1,7 @@
-/** Schemas of long work. Endpoints of every subject answer with them. */
+/**
+ * The schemas of operations, which are long-running work with progress and a log. Endpoints of every subject
+ * answer with these schemas.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

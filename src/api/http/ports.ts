@@ -22,91 +22,129 @@ import type { AuditRecordDocument } from "../history/event-documents.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
- * Everything that the API needs from the rest of the member. `main` supplies it, so the API does not depend on Raft,
- * PostgreSQL or certificates, and tests can supply their own.
+ * Everything that the API needs from the rest of the member. `main` supplies it, so the API does not depend
+ * on Raft, PostgreSQL or certificates, and tests can supply their own.
  */
 export interface ApiPorts {
   /** This member's name, from its configuration file. */
   readonly name: string;
   /** This host's tags for health checks, from its configuration file. */
   readonly balancing: Balancing;
-  /** How this host reaches the API of a linked site. */
+  /** The network route by which this host reaches the API of a linked site. */
   readonly siteRoute: Route;
-  /** Version of the binary. */
+  /** The version of the guacamole binary. */
   readonly version: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Null until this member formed or joined. */
+  /** Returns null until this member has formed or joined a cluster. */
   memberId(): MemberId | null;
-  /** Null until this member formed or joined. */
+  /** Returns null until this member has formed or joined a cluster. */
   consensus(): Consensus | null;
-  /** This member's status; null before its first report. */
+  /** Returns this member's latest status, or null before the member has published its first status. */
   localStatus(): MemberStatus | null;
-  /** Why this process should be restarted; null while its loops run. For `/liveness`. */
+  /**
+   * Returns the reason why this process should be restarted, or null while its loops run. `/liveness` answers
+   * with this reason.
+   */
   stalledReason(): string | null;
-  /** This primary's disk is stalled, and holds the Raft log, too: it would not hear of its successor. Absent: never. */
+  /**
+   * Checks whether this member is a primary whose stalled disk also holds the Raft log, so that the member
+   * would not learn that a successor was promoted. If the method is absent, the member is never stranded.
+   */
   isStranded?(): boolean;
-  /** Why `form` or `join` stopped halfway. Null: neither did. */
+  /** Returns the reason why `form` or `join` stopped halfway, or null if neither did. */
   startFailure(): Refusal | null;
-  /** With `init = "auto"`: what this host waits for, as a clause. Null: people form and initialize the cluster. */
+  /**
+   * With `init = "auto"`, returns a clause that says what this host's bootstrap waits for. Returns null if
+   * the cluster is formed and initialized manually.
+   */
   founding(): string | null;
-  /** Hashes of the secrets for links that this host's spec file has now. None if it cannot be read. */
+  /**
+   * Returns the hashes of the secrets for site links that are currently in this host's spec file. The list is
+   * empty if the file cannot be read.
+   */
   sharedHashes(): Promise<readonly string[]>;
-  /** Starts a new cluster with this member as its first voter. Only over the Unix socket. */
+  /**
+   * Starts a new cluster with this member as its first voter. The API accepts this request only over the Unix
+   * socket.
+   */
   form(request: FormRequest): Promise<Result<Formed, Refusal>>;
-  /** Joins an existing cluster. Only over the Unix socket. */
+  /** Joins an existing cluster. The API accepts this request only over the Unix socket. */
   join(request: JoinRequest): Promise<Result<Joined, Refusal>>;
-  /** Makes a new cluster from a backup. Only over the Unix socket. `show` is null if that was not begun. */
+  /**
+   * Creates a new cluster from a backup. The API accepts these requests only over the Unix socket. `show`
+   * returns null if no recovery from a backup was started.
+   */
   readonly fromBackup: {
     begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal>;
     show(): FromBackupDocument | null;
   };
   /**
-   * The existing member's side of `join`: adds the new member, and signs its certificate. The secret has been
-   * checked.
+   * Handles `join` on an existing member: adds the new member, and signs the new member's certificate. The
+   * caller has already checked the join token's secret.
    */
   admit(request: AdmitRequest): Promise<Result<Admission, Refusal>>;
   /**
-   * Answers an encrypted question from a host that looks for its cluster. Null: the secrets differ, or there is none
-   * here.
+   * Answers an encrypted discovery request from a host that is searching for its cluster. Returns null if the
+   * two hosts have different cluster secrets, or if this host has no secret.
    */
   answerDiscovery(question: string): Promise<string | null>;
-  /** Creates a CA that can replace the present one. */
+  /** Creates a CA that can replace the current CA. */
   succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
-  /** As in `ClusterSnapshot`. */
+  /** Returns the LSN up to which this member, as leader, saw the primary write. See `ClusterSnapshot`. */
   seenLsn(): Lsn | null;
-  /** As in `ClusterSnapshot`. */
+  /** Returns the times at which this member saw the primary at each WAL position. See `ClusterSnapshot`. */
   walTimes(): WalTimes | null;
-  /** As in `ClusterSnapshot`. */
+  /**
+   * Returns null unless the other members have notified this member that it was removed from the cluster. See
+   * `ClusterSnapshot`.
+   */
   ownRemoval(): { readonly isErased: boolean } | null;
-  /** Null: writes are accepted, or there is no initialized cluster. */
+  /**
+   * Returns the ongoing write outage. Returns null if writes are accepted, or if there is no initialized
+   * cluster.
+   */
   outage(): Outage | null;
+  /** Makes a call to a member's host. */
   readonly ask: Ask;
-  /** Asks Kubernetes. Null: no chart names them. The error is a clause. */
+  /**
+   * Asks Kubernetes which pods the Helm chart specifies. The value is null if no chart specifies pods. The
+   * error is a clause.
+   */
   wantedPods(): Promise<Result<WantedPods | null, string>>;
-  /** Answers within a second. Null until this member formed or joined. */
+  /**
+   * Returns this host's measurements within a second, or null until this member has formed or joined a
+   * cluster.
+   */
   measureHost(): Promise<HostMeasures | null>;
   /** Called when the metrics are fetched over the network. */
   onScrape?(): void;
-  /** Called for refusals, reads of secrets and uncommitted entries, which only this member records. */
+  /**
+   * Called with each audit record that only this member stores: refused requests, reads of secrets, and audit
+   * entries that were not committed.
+   */
   onAttempt?(record: AuditRecordDocument): void;
-  /** The port for client certificates; null: none. A problem: why the member does not listen. */
+  /**
+   * `port` is the API port for clients with certificates, or null if there is none. `problem` says why the
+   * member does not listen on that port.
+   */
   certificateListener(): { readonly port: number | null; readonly problem: string | null };
   /** Signs a client certificate for a PostgreSQL role. The error says what is wrong with the request. */
   signRole(authority: CertificateAuthority, request: SignRoleRequest): Promise<Result<SignedRole, string>>;
-  /** A new UUID. */
+  /** Returns a new UUID. */
   newId(): string;
-  /** A new secret of at least 128 random bits, from A-Z, a-z, 0-9 and `-`. */
+  /** Returns a new secret of at least 128 random bits. Its characters are A-Z, a-z, 0-9 and `-`. */
   newSecret(): string;
-  /** Random bytes. */
+  /** Returns the given number of random bytes. */
   newSalt(bytes: number): Uint8Array;
 }
 
 export interface FormRequest {
-  /** The name that people see. */
+  /** The cluster's display name. */
   readonly clusterName: string;
-  /** By the default rules, clients on other hosts need TLS. */
+  /** Whether the default `pg_hba.conf` rules require TLS from clients on other hosts. */
   readonly requiresTls: boolean;
+  /** The origin of the request, for the audit trail. */
   readonly asked: RequestOrigin;
 }
 
@@ -119,9 +157,9 @@ export interface Formed {
 }
 
 export interface JoinRequest {
-  /** host:port of the API of any member. */
+  /** The `host:port` of the API of any member of the cluster. */
   readonly address: string;
-  /** Text for `parseJoinToken`. */
+  /** The join token, as the text that `parseJoinToken` reads. */
   readonly token: string;
   /** If given, the cluster must have this name. */
   readonly expectedName: string | null;
@@ -139,26 +177,27 @@ export interface AdmitRequest {
   readonly secret: string;
   readonly csrPem: string;
   readonly name: string;
-  /** Host names and addresses for the certificate. */
+  /** The host names and IP addresses for the new member's certificate. */
   readonly hosts: readonly string[];
   readonly addresses: { readonly api: string; readonly peer: string; readonly postgres: string };
   readonly kind: Member["kind"];
   readonly tags: MemberTags;
+  /** The origin of the request, for the audit trail. */
   readonly asked: RequestOrigin;
 }
 
 export interface SignRoleRequest {
   readonly csrPem: string;
   readonly role: string;
-  /** The certificate expires earlier if the CA does. */
+  /** The requested expiry time. The certificate expires earlier if the CA expires earlier. */
   readonly expiresAtMs: number;
 }
 
 export interface SignedRole {
   readonly certificatePem: string;
-  /** Hexadecimal. */
+  /** The certificate's serial number, in hexadecimal. */
   readonly serial: string;
-  /** SHA-256 of the signing CA's certificate, hexadecimal. */
+  /** The SHA-256 of the signing CA's certificate, in hexadecimal. */
   readonly authority: string;
   readonly expiresAtMs: number;
 }
@@ -173,17 +212,20 @@ export interface Admission {
   readonly trustedPem: string;
   readonly certificatePem: string;
   readonly peers: readonly { readonly id: MemberId; readonly name: string; readonly address: string }[];
-  /** The new member may not stand for election before it has this committed entry. */
+  /** The new member may not campaign for Raft leadership until it has the committed entry at this index. */
   readonly promotableFrom: LogIndex;
   /**
-   * How often the group was recovered from one survivor. Members with different numbers do not talk to each other.
+   * The number of times that the Raft group was recovered from a single surviving member. Members with
+   * different numbers do not talk to each other.
    */
   readonly recoveryEpoch: number;
 }
 
 /**
- * Why a request was refused. `status` is the HTTP status: 409 unless
- * the fault lies elsewhere (422 bad input, 500 this host, 502 the other member, 503 no leader, 504 unknown result).
+ * The reason why a request was refused. `status` is the HTTP status, and is 409 if the cluster's state
+ * forbids the request. Otherwise it is 401 or 403 for the caller's credentials, 422 for bad input, 500 for a
+ * failure on this host, 502 for a failure on the other member, 503 if there is no leader, and 504 if the
+ * result is unknown.
  */
 export interface Refusal {
   readonly code: ProblemCode;

@@ -1,4 +1,7 @@
-/** The price of a planned change, as the API shows it. */
+/**
+ * The impact of a planned change, as the API shows it: the downtime, and the sessions, unlogged rows and
+ * slots that are lost. The API's name for the impact is `price`.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
@@ -84,7 +87,7 @@ export const PriceSchema = t.Object(
 
 export type PriceDocument = Static<typeof PriceSchema>;
 
-/** The query of a route that has a price. */
+/** The query parameter of a route whose change has an impact that can be previewed. */
 export const DRY_RUN = {
   dryRun: queryFlag(
     "Check it, and answer as the change would, with its `price`. Nothing is changed, and no operation begins",

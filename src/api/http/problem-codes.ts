@@ -1,7 +1,13 @@
-/** Every `code` of a problem document. Programs rely on them, so none is ever renamed. `docs/api.md` lists them. */
+/**
+ * Every `code` of a problem document. Programs rely on them, so none is ever renamed. `docs/api.md` lists
+ * them.
+ */
 import type { RefusalCode } from "../../cluster/command.ts";
 
-/** What each means, whichever route gives it. Those that only `apply()` gives are in `refusal-sentences.ts`. */
+/**
+ * The meaning of each code, which is the same for every route. The codes that only `apply()` returns are
+ * explained in `refusal-sentences.ts`.
+ */
 export const PROBLEM_MEANINGS = {
   "archive-behind": "The latest WAL is not known to be archived, so a restore could miss it.",
   "archive-refused": "A host cannot archive WAL with this setting.",

@@ -1,3 +1,7 @@
+/**
+ * The errors of the API. A handler throws an `ApiProblem`, and the client receives it as a problem document
+ * (RFC 9457).
+ */
 import type { Log } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
@@ -7,7 +11,10 @@ import type { ApiPorts, Refusal } from "./ports.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
 
-/** The body of an error, `application/problem+json` (RFC 9457). `code` is stable, for scripts. */
+/**
+ * The body of an error response, of the type `application/problem+json` (RFC 9457). `code` is stable, so
+ * scripts can rely on it.
+ */
 export interface ProblemDocument {
   readonly type: string;
   readonly title: string;
@@ -15,13 +22,19 @@ export interface ProblemDocument {
   readonly code: string;
   readonly detail: string;
   readonly hint?: string;
-  /** For 422: one sentence for each field, without the value. */
+  /** With status 422, one sentence for each invalid field. The sentences do not contain the field's value. */
   readonly errors?: readonly { readonly field: string; readonly message: string }[];
-  /** The loss that a person could accept to get the refused failover; `GET /v1/explain` shows the same. */
+  /**
+   * The data loss that an operator could accept in order to force the refused failover. `GET /v1/explain`
+   * shows the same offer.
+   */
   readonly lossOffer?: LossOfferDocument;
-  /** For `protection-ends`: the protections, as `POST /v1/confirmations` names them. */
+  /**
+   * With the code `protection-ends`, the data protections that the change would turn off, as `POST
+   * /v1/confirmations` names them.
+   */
   readonly ends?: readonly Protection[];
-  /** An earlier step of the request was carried out, and stays. */
+  /** Set if an earlier step of the request was carried out, and remains in effect. */
   readonly isPartlyDone?: true;
 }
 
@@ -54,13 +67,18 @@ interface ProblemParts {
   readonly ends?: readonly Protection[];
   readonly isPartlyDone?: true;
   readonly headers?: Readonly<Record<string, string>>;
-  /** The proven identity. Only for the audit trail, not for the client. */
+  /**
+   * The caller's authenticated identity. It goes only into the audit trail, and is not sent to the client.
+   */
   readonly by?: string | null;
-  /** Details for the audit trail and the log, not for the client. */
+  /** Details for the audit trail and the log. They are not sent to the client. */
   readonly why?: string | null;
 }
 
-/** Any error answer. Handlers throw it, and one place turns it into a problem document. */
+/**
+ * Any error response of the API. Handlers throw an `ApiProblem`, and the server converts it into a problem
+ * document centrally.
+ */
 export class ApiProblem extends Error {
   override readonly name = "ApiProblem";
   readonly parts: ProblemParts;
@@ -101,7 +119,10 @@ export class ApiProblem extends Error {
   }
 }
 
-/** For a request with several steps. `steps` calls its argument after a change, and each later problem says so. */
+/**
+ * Runs a request that has several steps. `steps` calls `onChange` after it has changed something, and any
+ * `ApiProblem` that it throws afterwards gets `isPartlyDone`.
+ */
 export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): Promise<T> {
   let hasChanged = false;
   try {
@@ -114,7 +135,9 @@ export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): P
   }
 }
 
-/** 409: the request is valid, but the cluster's state does not allow it. */
+/**
+ * Returns a 409 problem, which means that the request is valid, but the cluster's state does not allow it.
+ */
 export function conflict(code: ProblemCode, detail: string, hint: string | null = null): ApiProblem {
   return new ApiProblem({ status: 409, code, detail, hint });
 }
@@ -127,12 +150,12 @@ export function lacksScope(detail: string, hint: string | null = null): ApiProbl
   return new ApiProblem({ status: 403, code: "scope-insufficient", detail, hint });
 }
 
-/** 422 without a list of fields. */
+/** Returns a 422 problem without a list of invalid fields. */
 export function invalidInput(detail: string, hint: string | null = null): ApiProblem {
   return new ApiProblem({ status: 422, code: "invalid-request", detail, hint });
 }
 
-/** 422 for one field. @param outcome a sentence like "Nothing was changed." */
+/** Returns a 422 problem for one invalid field. @param outcome a sentence like "Nothing was changed." */
 export function invalidField(field: string, message: string, outcome?: string): ApiProblem {
   const detail = `${field}: ${message}${outcome === undefined ? "" : `. ${outcome}`}`;
   return new ApiProblem({ status: 422, code: "invalid-request", detail, errors: [{ field, message }] });
@@ -142,13 +165,16 @@ export function refusalProblem({ status, code, message, hint }: Refusal): ApiPro
   return new ApiProblem({ status, code, detail: message, hint });
 }
 
-/** The value of a decision. @throws {ApiProblem} 409 with its refusal. */
+/** Returns the value of a decision. @throws {ApiProblem} 409 if the decision is a refusal. */
 export function granted<Value>(decided: Decided<Value>): Value {
   if (decided.ok) return decided.value;
   throw new ApiProblem({ status: 409, ...decided.error });
 }
 
-/** A command that `apply()` refused: 409 with its stable code, or 500 if the command failed. */
+/**
+ * Returns the problem for a command that `apply()` refused. The status is 409 with the refusal's stable code,
+ * or 500 if the command failed.
+ */
 export function outcomeProblem(outcome: RefusedOutcome): ApiProblem {
   const { message, hint } = refusalText(outcome);
   const status = outcome.code === "command-failed" ? 500 : 409;
@@ -165,14 +191,17 @@ function notFormedProblem(founding: string | null): ApiProblem {
   );
 }
 
-/** This member belongs to no cluster yet, is still starting, or could not start. */
+/** Returns the problem for a member that belongs to no cluster yet, is still starting, or could not start. */
 export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure" | "founding">): ApiProblem {
   const failure = ports.startFailure();
   if (failure !== null) return refusalProblem({ ...failure, status: 503 });
   return ports.memberId() === null ? notFormedProblem(ports.founding()) : startingProblem();
 }
 
-/** Names no cause, so it also suits a client whose token cannot be checked yet. */
+/**
+ * Returns the problem for a member that is still starting. The text reveals no cause, so it can also go to a
+ * client whose token cannot be checked yet.
+ */
 export function startingProblem(): ApiProblem {
   return new ApiProblem({
     status: 503,
@@ -182,7 +211,7 @@ export function startingProblem(): ApiProblem {
   });
 }
 
-/** For requests without TLS, except health checks. */
+/** Returns the problem for any request without TLS that is not a health check. */
 export function tlsRequired(): ApiProblem {
   return new ApiProblem({
     status: 403,
@@ -192,7 +221,10 @@ export function tlsRequired(): ApiProblem {
   });
 }
 
-/** Any other error is a bug: the log gets the details, and the client 500. */
+/**
+ * Converts a thrown error into an `ApiProblem`. An error of any other type is a bug, so its details go to the
+ * log, and the client gets status 500.
+ */
 export function toProblem(log: Log, error: unknown): ApiProblem {
   if (error instanceof ApiProblem) return error;
   log.error("api.request-failed", {

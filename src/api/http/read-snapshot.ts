@@ -1,4 +1,7 @@
-/** The snapshot that a request is answered from, and the problems for what it lacks. */
+/**
+ * Reads the `ClusterSnapshot` from which a request is answered, and throws the fitting API problem if
+ * something that the request needs is missing.
+ */
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
@@ -9,7 +12,7 @@ import type { Dispatcher } from "../../job-launch/dispatcher.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, granted, notReadyProblem } from "./problem.ts";
 
-/** Null before this member formed or joined. */
+/** Returns null until this member has formed or joined a cluster. */
 export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
   const consensus = ports.consensus();
   const selfId = ports.memberId();
@@ -31,41 +34,60 @@ export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
   };
 }
 
-/** @throws {ApiProblem} 409 `not-formed`; 503 `starting` until this member's control plane runs. */
+/** @throws {ApiProblem} 409 `not-formed`, or 503 `starting` until this member's control plane runs. */
 export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
   const snapshot = tryReadSnapshot(ports);
   if (snapshot === null) throw notReadyProblem(ports);
   return snapshot;
 }
 
-/** For the work that a request shares with the schedule. */
+/**
+ * Returns the ports for launching the jobs that both an API request and a schedule can start, such as
+ * backups.
+ */
 export function dispatcherOf(ports: ApiPorts): Dispatcher {
   return { ...ports, snapshot: () => readSnapshot(ports) };
 }
 
-/** @throws {ApiProblem} as `readSnapshot` does. */
+/** @throws {ApiProblem} the same problems as `readSnapshot`. */
 export function requireConsensus(ports: ApiPorts): Consensus {
   const consensus = ports.consensus();
   if (consensus === null) throw notReadyProblem(ports);
   return consensus;
 }
 
-/** @throws {ApiProblem} 409 `not-initialized` or `following`; `purpose` ends the sentence. */
+/**
+ * Returns the state of the current epoch.
+ * @param purpose completes the refusal "There is no primary …".
+ * @throws {ApiProblem} 409 `not-initialized`, or 409 `following` in a standby cluster.
+ */
 export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
   return snapshot.state.reign ?? granted(noPrimary(snapshot, purpose));
 }
 
-/** For what a new cluster may ask for before it has a primary. @throws {ApiProblem} 409 `following`; `purpose` ends the sentence. */
+/**
+ * Refuses a request in a standby cluster. Unlike `requireReign`, this check lets a new cluster make the
+ * request before it has a primary.
+ * @param purpose completes the refusal "There is no primary …".
+ * @throws {ApiProblem} 409 `following`.
+ */
 export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string): void {
   if (snapshot.state.following != null) granted(noPrimary(snapshot, purpose));
 }
 
-/** The reign whose WAL standbys receive, for what a cluster that follows can do too. @throws {ApiProblem} 409 `not-initialized` */
+/**
+ * Returns the epoch whose WAL the standbys receive, which in a standby cluster is the source's epoch. Use it
+ * for requests that a standby cluster can serve too.
+ * @throws {ApiProblem} 409 `not-initialized`.
+ */
 export function requireFollowedReign(snapshot: ClusterSnapshot, purpose: string): Reign {
   return reignFollowedBy(snapshot.state) ?? requireReign(snapshot, purpose);
 }
 
-/** @throws {ApiProblem} `member-unknown`. */
+/**
+ * Returns the member with the given name.
+ * @throws {ApiProblem} `member-unknown`, with the given HTTP status.
+ */
 export function namedMember(state: ClusterState, name: string, status: 404 | 409 = 409): Member {
   const member = memberByName(state, name);
   if (member !== undefined) return member;

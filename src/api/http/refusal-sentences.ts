@@ -1,4 +1,4 @@
-/** The message and the hint for each refusal. */
+/** The message and the hint for each code with which `apply()` can refuse a command. */
 import type { Holder, Outcome, RefusalCode } from "../../cluster/command.ts";
 import { holderRuns } from "../../cluster/history/admit.ts";
 import { OPERATIONS } from "../../cluster/history/operation-table.ts";
@@ -264,7 +264,10 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
 };
 
-/** A refusal that an older release stored has its own text. One of a newer release is shown by its code. */
+/**
+ * Returns the message and the hint for a refused command. A refusal that an older release stored carries its
+ * own text. A refusal with a code of a newer release is shown by that code alone.
+ */
 export function refusalText({ code, message, hint, holder }: RefusedOutcome): Said {
   if (holder !== undefined) return heldText(holder);
   if (message !== undefined) return { message, hint: hint ?? null };
@@ -272,6 +275,7 @@ export function refusalText({ code, message, hint, holder }: RefusedOutcome): Sa
   return { message: `It was refused: ${code}.`, hint: null };
 }
 
+/** Returns the text for a command that was refused because a conflicting operation is running. */
 function heldText(holder: Holder): Said {
   const { id, kind, member } = holder;
   const wayOut = (OPERATIONS[kind].wayOut ?? "It ends automatically.")

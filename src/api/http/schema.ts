@@ -1,9 +1,10 @@
-/** Parts that several schemas share. */
+/** Building blocks that several API schemas share. */
 import { t } from "elysia";
 
+/** Schema options that reject any property which the schema does not list. */
 export const closed = { additionalProperties: false } as const;
 
-/** For text that is written to one line of a log. */
+/** The pattern of a text without control characters, which can be written to one line of a log. */
 export const ONE_LINE = "^[^\\u0000-\\u001f\\u007f]+$";
 
 export const orNull = <T extends Parameters<typeof t.Union>[0][number]>(schema: T) =>
@@ -35,9 +36,9 @@ export const ScopeSchema = scopes({
 
 export const EmptyRequestSchema = t.Object({}, { ...closed, title: "EmptyRequest", examples: [{}] });
 
-/** The parameter of paths that name a member. */
+/** The `name` parameter of the paths that refer to a member. */
 export const MEMBER_PARAM = { name: t.String({ description: "Name of a member", examples: ["m2"] }) };
 
-/** An option in a query. */
+/** Returns the schema of an optional query parameter that is `true` or `false`. */
 export const queryFlag = (description: string) =>
   t.Optional(t.Union([t.Literal("true"), t.Literal("false")], { description }));

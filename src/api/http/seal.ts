@@ -1,24 +1,30 @@
-/** Signatures for texts that a member hands to a client, and that any member accepts from it later. */
+/**
+ * HMAC signatures for texts that a member hands to a client, and that any member later accepts from that
+ * client.
+ */
 import { createHmac, timingSafeEqual } from "node:crypto";
 
-/** It is signed too, so a text for one purpose is useless for another. */
+/**
+ * What a signed text is used for. The purpose is signed together with the text, so a signature for one
+ * purpose is useless for another.
+ */
 type Purpose = "loss-offer" | "site-loss" | "console-ticket";
 
 /**
- * 32 hexadecimal digits.
+ * Returns the signature of a text, as 32 hexadecimal digits.
  *
- * @param key the private key of the cluster's CA: every member has it, and no client.
+ * @param key the private key of the cluster's CA, which every member has and no client has.
  */
 export function sealOf(purpose: Purpose, text: string, key: string): string {
   return createHmac("sha256", key).update(`${purpose}\n${text}`).digest("hex").slice(0, 32);
 }
 
-/** Compares in constant time. */
+/** Checks whether `given` is the signature of the text. The comparison takes constant time. */
 export function hasSeal(given: string, purpose: Purpose, text: string, key: string): boolean {
   return isSameText(given, sealOf(purpose, text, key));
 }
 
-/** Compares in constant time. */
+/** Compares two texts in constant time. */
 export function isSameText(given: string, kept: string): boolean {
   const [one, other] = [Buffer.from(given), Buffer.from(kept)];
   return one.length === other.length && timingSafeEqual(one, other);

@@ -1,12 +1,15 @@
 import type { ClusterState } from "../../cluster/state.ts";
 import { ApiProblem } from "./problem.ts";
 
-/** The version of the spec, for changes that name the one that they are made for. */
+/**
+ * Returns the spec's generation as an ETag. A client sends it back in `If-Match` to say for which version of
+ * the spec a change is meant.
+ */
 export function etagOf({ generation }: ClusterState): string {
   return `"${generation}"`;
 }
 
-/** @throws {ApiProblem} 412 if `If-Match` names another version. */
+/** @throws {ApiProblem} 412 if `If-Match` names a version of the spec other than the current one. */
 export function requireMatch(state: ClusterState, ifMatch: string | null): void {
   if (ifMatch === null || tagsIn(ifMatch).some((tag) => tag === "*" || tag === String(state.generation)))
     return;
@@ -18,7 +21,10 @@ export function requireMatch(state: ClusterState, ifMatch: string | null): void 
   });
 }
 
-/** As RFC 9110 has it, a list of tags in quotes; `generation` as it stands in a document, without them, is good, too. */
+/**
+ * Parses an `If-Match` header, which by RFC 9110 is a list of quoted tags. An unquoted tag is accepted too,
+ * because API documents show `generation` without quotes.
+ */
 function tagsIn(header: string): readonly string[] {
   return header.split(",").map((tag) => tag.trim().replace(/^"(.*)"$/, "$1"));
 }

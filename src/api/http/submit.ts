@@ -1,3 +1,10 @@
+/**
+ * Turns the change that an API request asks for into a Raft command, proposes it, and converts the result
+ * into the response.
+ *
+ * The command's id is derived from the request's Idempotency-Key, if there is one. So a repeated request
+ * takes effect at most once, whichever member receives it.
+ */
 import { unreachable } from "../../base/assert.ts";
 import { apply } from "../../cluster/apply.ts";
 import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/command.ts";
@@ -12,11 +19,15 @@ import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, invalidInput, outcomeProblem } from "./problem.ts";
 import { readSnapshot, requireConsensus } from "./read-snapshot.ts";
 
-/** After this time the client gets an answer, even if the result is unknown. */
+/**
+ * How long a request waits for its command to be committed. The client then gets an answer, even if the
+ * result is unknown.
+ */
 export const PROPOSE_DEADLINE_MS = 10_000;
 
 /** The caller, with details for the command and the audit trail. */
 export interface RequestCaller extends Caller {
+  /** The origin of the request: the client's address, the method and the path. */
   readonly asked: RequestOrigin;
 }
 
@@ -25,14 +36,15 @@ export interface ChangeRequest {
   /** A repeated request with the same Idempotency-Key has the same id, so `apply()` runs it once. */
   readonly commandId: string;
   readonly caller: RequestCaller;
-  /** The caller sent a key, so this may be a repetition. */
+  /** True if the caller sent an Idempotency-Key, so that the request may be a repetition. */
   readonly isRepeatable: boolean;
 }
 
 const KEY = /^[\x21-\x7e]{1,200}$/;
 
 /**
- * @param repeat the Idempotency-Key, and the route that it counts for. Absent: the request is not repeated.
+ * @param idempotency the Idempotency-Key, and the route to which the key applies. If absent, the command gets
+ * a new random id.
  * @throws {ApiProblem} 422 for a key that is not 1 to 200 printable characters.
  */
 export function changeRequestOf(
@@ -52,14 +64,17 @@ export function changeRequestOf(
   };
 }
 
-/** How long to wait for the leader to find an earlier request with the same key. */
+/**
+ * How long this member waits to catch up with the leader before it checks its state again, for example for an
+ * earlier request with the same Idempotency-Key.
+ */
 const REPEAT_DEADLINE_MS = 2_000;
 
 /**
- * Whether the same request, by its Idempotency-Key, was committed before. Then it gets the same answer again, even if
- * it would be refused now.
+ * Checks whether a request with the same Idempotency-Key was committed before. A repeated request gets the
+ * same answer as the first, even if a new request would be refused.
  *
- * @throws {ApiProblem} 409 if it was refused then, with the same code.
+ * @throws {ApiProblem} 409 with the original code, if the first request was refused.
  */
 export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
   // An operation may be stored for longer than the result of its command.
@@ -69,7 +84,10 @@ export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest
   return outcome !== null;
 }
 
-/** The result of an earlier request with the same Idempotency-Key. Null: none is known. */
+/**
+ * Returns the result of an earlier request with the same Idempotency-Key, or null if no earlier request is
+ * known.
+ */
 export async function outcomeBefore(
   ports: ApiPorts,
   { commandId, isRepeatable }: ChangeRequest,
@@ -78,8 +96,8 @@ export async function outcomeBefore(
   if (consensus === null || !isRepeatable) return null;
   const known = await consensus.outcomeOf(commandId);
   if (known !== null) return known;
-  // Another member may have received the first request, so this one must catch up first. If that fails, the next step
-  // reports the missing leader.
+  // Another member may have received the first request, so this member must catch up with the leader first.
+  // If catching up fails, the request's next step reports that there is no leader.
   const { kind } = await consensus.barrier(REPEAT_DEADLINE_MS);
   return kind === "reached" ? await consensus.outcomeOf(commandId) : null;
 }
@@ -87,17 +105,19 @@ export async function outcomeBefore(
 /**
  * Commits a change, and returns once this member has applied it.
  *
- * @throws {ApiProblem} 409 refused (with the RefusalCode), 503 `no-leader`, 504 `unknown-outcome`, 409 `not-formed`.
+ * @throws {ApiProblem} 409 with the `RefusalCode` if the command is refused, 409 `not-formed`, 503
+ * `no-leader` or `overloaded`, or 504 `unknown-outcome`.
  */
 export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
   await propose(requireConsensus(ports), await admittedCommand(ports, changeRequest, change));
 }
 
 /**
- * Every dry run: the same command passes the same gates as in `submit`, and is applied to a copy of this member's state instead of the log.
+ * Performs the dry run of a change. The command passes the same checks as in `submit`, and is then applied to
+ * a copy of this member's state instead of being proposed.
  *
- * @returns the state as it would be.
- * @throws {ApiProblem} 409 as `submit` would.
+ * @returns the cluster state as it would be after the change.
+ * @throws {ApiProblem} 409 wherever `submit` would.
  */
 export async function tryChange(
   ports: ApiPorts,
@@ -111,7 +131,10 @@ export async function tryChange(
   return after ?? state;
 }
 
-/** @throws {ApiProblem} 409 for what is refused before the log. */
+/**
+ * Builds the command for a change, and runs the checks that come before the Raft log.
+ * @throws {ApiProblem} 409 if one of these checks refuses the change.
+ */
 async function admittedCommand(
   ports: ApiPorts,
   { commandId, caller }: ChangeRequest,
@@ -131,8 +154,10 @@ async function admittedCommand(
 }
 
 /**
- * Below `CLAIMS_LEVEL` the log follows the rules of older releases. So the table of operations refuses here, and so does the guard of the
- * members' password. @throws {ApiProblem} 409
+ * Below the feature level `CLAIMS_LEVEL`, `apply()` must follow the rules of older releases. So the API
+ * itself enforces two newer rules: the table of operations that exclude each other, and the guard of the
+ * members' password (`password-unshared`).
+ * @throws {ApiProblem} 409
  */
 async function requireNewerRules(consensus: Consensus, command: Command): Promise<void> {
   const refusal = () => {
@@ -142,28 +167,37 @@ async function requireNewerRules(consensus: Consensus, command: Command): Promis
     return isHeld || outcome.code === "password-unshared" ? outcome : null;
   };
   if (consensus.state.featureLevel >= CLAIMS_LEVEL || refusal() === null) return;
-  // This member may not have heard yet that the holder has ended.
+  // This member may not have learned yet that the conflicting operation has finished.
   await consensus.barrier(REPEAT_DEADLINE_MS);
   const refused = refusal();
   if (refused !== null) throw outcomeProblem(refused);
 }
 
-/** For a route that must not ask a hook or a host in vain. @throws {ApiProblem} 409 `operation-running` */
+/**
+ * Checks early that no running operation conflicts with the requested one, so that a route does not call a
+ * hook or a host in vain.
+ * @throws {ApiProblem} 409 `operation-running`
+ */
 export function requireAdmitted(state: ClusterState, wanted: Wanted): void {
   const holder = holderOf(state, wanted);
   if (holder !== null) throw outcomeProblem({ ok: false, code: "operation-running", holder });
 }
 
-/** A remedy like a reload is needed most when the cluster is sick, so its answer waits only this long for the audit entry. */
+/**
+ * How long a request waits for its audit entry to be committed. The wait is short, because a remedy such as a
+ * reload is needed most when the cluster is unhealthy.
+ */
 const NOTE_DEADLINE_MS = 1_000;
 
 /** Who made a request, for the audit trail. */
 export type Author = Pick<RequestCaller, "by" | "asked">;
 
 /**
- * Commits the audit entry of a request that is carried out even without a majority, with its change if it has one.
+ * Commits the audit entry of a request that is carried out even without a Raft majority. If the request has a
+ * change, the same command commits the change.
  *
- * @returns why it is not known to be committed, as a clause. Null: it is.
+ * @returns null if the command was committed. Otherwise a clause that says why the command is not known to be
+ * committed.
  */
 export async function noteRequest(
   ports: ApiPorts,
@@ -178,7 +212,10 @@ export async function noteRequest(
   return result.outcome.ok ? null : `the cluster has refused it with ${result.outcome.code}`;
 }
 
-/** Leaves out unchanged declarations: there may be thousands of roles. */
+/**
+ * Leaves the declared roles and databases out of a spec change if they are unchanged, because there may be
+ * thousands of roles.
+ */
 export function withoutUnchangedRoles({ spec: present }: ClusterState, change: Change): Change {
   if (change.kind !== "change-spec" || present.declared === undefined) return change;
   const { declared, ...spec } = change.spec;
@@ -186,8 +223,9 @@ export function withoutUnchangedRoles({ spec: present }: ClusterState, change: C
 }
 
 /**
- * An older member could not apply the change, so it must not get into the log. @throws {ApiProblem} 409
- * `feature-level-low`.
+ * Refuses a change that a member of an older release could not apply, because such a change must not get into
+ * the Raft log.
+ * @throws {ApiProblem} 409 `feature-level-low`.
  */
 export function requireUnderstood(state: ClusterState, change: Change): void {
   if (isUnderstoodByAll(state, change)) return;

@@ -1,9 +1,12 @@
-/** Phrases that several sentences share. */
+/** Phrases that several of the API's sentences share. */
 import type { CohortFields } from "../../cluster/history/event-fields.ts";
 
 type Fields = Readonly<Record<string, string | number | boolean | null>>;
 
-/** Looks up a code's sentence. Undefined: a newer release wrote the code. */
+/**
+ * Looks up a code in a table of formatting functions, and calls that function with the fields. Returns
+ * undefined if the table lacks the code, which means that a newer release wrote the code.
+ */
 export function lookUp<Made>(
   table: Readonly<Record<string, unknown>>,
   code: string,
@@ -13,29 +16,32 @@ export function lookUp<Made>(
   return (table[code] as (fields: Fields) => Made)(fields);
 }
 
-/** `any 1 of m2, m3`, or `none`. */
+/** Formats the synchronous standbys, for example as `any 1 of m2, m3` or `none`. */
 export function cohortText({ standbys, k, isLeased }: CohortFields): string {
   if (isLeased) return "none, under a lease";
   if (standbys === "") return k === 0 ? "none" : `any ${k} of nobody yet`;
   return k === 0 ? `none of ${standbys}` : `any ${k} of ${standbys}`;
 }
 
-/** The first names of a longer list. */
+/** Formats the first names of a longer list, followed by the number of names that are left out. */
 export function listText(names: string, unnamed: number): string {
   return unnamed === 0 ? names : `${names} and ${unnamed} more`;
 }
 
-/** The target of a switchover; null: the best standby at that time. */
+/** Formats the target of a switchover. A null target means the best standby at the time of the switchover. */
 export function targetText(to: string | null): string {
   return to ?? "the best standby at that time";
 }
 
-/** The beginning of a fingerprint, which is enough to tell CAs apart. */
+/** Shortens a CA's fingerprint to its first 16 characters, which are enough to distinguish CAs. */
 export function authorityText(fingerprint: string): string {
   return `${fingerprint.slice(0, 16)}…`;
 }
 
-/** An event without a sentence, from a newer release: `primary.blessed (member: m1, epoch: 3)`. */
+/**
+ * Formats an event of a newer release, for which this release has no sentence: `primary.blessed (member: m1,
+ * epoch: 3)`.
+ */
 export function codeText(code: string, fields: Fields): string {
   const told = Object.entries(fields).map(([name, value]) => `${name}: ${value}`);
   return told.length === 0 ? code : `${code} (${told.join(", ")})`;

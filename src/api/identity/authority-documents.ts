@@ -1,4 +1,4 @@
-/** Schemas of the cluster's certificate authority. */
+/** The API's schemas for the cluster's certificate authority (CA) and its replacement. */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

@@ -5,7 +5,7 @@ import { EmptyRequestSchema } from "../http/schema.ts";
 import { AuthorityRequestSchema, AuthoritySchema } from "./authority-documents.ts";
 import { describeAuthority } from "./describe-authority.ts";
 
-/** The cluster's certificate authority, and its replacement (`roadmap/0012-certificates.md`). */
+/** The routes that show and replace the cluster's certificate authority (`roadmap/0012-certificates.md`). */
 export const authorityRoutes = [
   read("GET /v1/certificates/authority", {
     scope: "viewer",
@@ -47,6 +47,7 @@ export const authorityRoutes = [
   ),
 ];
 
+/** Builds the route that holds, resumes or cancels the running replacement of the certificate authority. */
 function steeringRoute<Word extends "hold" | "resume" | "cancel">(
   wish: Word,
   summary: string,

@@ -3,7 +3,7 @@ import { t } from "elysia";
 import { CERTIFICATE_ATTRIBUTES, type ClientCertificates } from "../../cluster/identity/identity.ts";
 import { closed, ScopeWord } from "../http/schema.ts";
 
-/** Schemas of the accepted client certificates. */
+/** The API's schemas for the client certificates that it accepts in place of a token. */
 
 const [CN, O, OU, EMAIL, DNS, URI, SHA256] = CERTIFICATE_ATTRIBUTES;
 const RULES_MAX = 100;

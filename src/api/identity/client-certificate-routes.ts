@@ -14,7 +14,9 @@ import {
   subjectOf,
 } from "./identity-section.ts";
 
-/** Which TLS client certificates the API accepts (`roadmap/0014-identity.md`). */
+/**
+ * The routes that show and set which TLS client certificates the API accepts (`roadmap/0014-identity.md`).
+ */
 export const clientCertificateRoutes = [
   read("GET /v1/access/client-certificates", {
     scope: "viewer",

@@ -1,4 +1,7 @@
-/** The cluster's certificate authority, and the progress of its replacement. */
+/**
+ * Describes the cluster's certificate authority (CA) and the progress of its replacement, for the API's
+ * documents and warnings.
+ */
 
 import { X509Certificate } from "node:crypto";
 import {
@@ -25,7 +28,12 @@ const WAITS: Readonly<Record<AuthorityWait, string>> = {
   certificate: "it still has a certificate of the other authority",
 };
 
-/** @param wallMs role certificates that have expired by then are left out. */
+/**
+ * Describes the trusted CAs, the running replacement, and the roles that need a new certificate because of a
+ * replacement.
+ *
+ * @param wallMs the current time. Role certificates that have expired by then are omitted.
+ */
 export function describeAuthority(snapshot: ClusterSnapshot, wallMs: number): AuthorityDocument {
   const { state } = snapshot;
   const trusted = trustedAuthorities(state).map(({ certificatePem }, at) => ({
@@ -57,12 +65,15 @@ export function describeAuthority(snapshot: ClusterSnapshot, wallMs: number): Au
   };
 }
 
-/** The fingerprint of the CA that is trusted no more when the replacement goes on to its end. */
+/** Returns the fingerprint of the CA that members stop trusting when the replacement completes. */
 export function leavingAuthority(change: AuthorityChange): string {
   return change.step === "trust" ? change.fingerprint : change.otherFingerprint;
 }
 
-/** The new CA signs for roles as soon as every member trusts it, so that applications get their certificates before the old ones end. */
+/**
+ * Returns the CA that signs role certificates. The new CA signs them as soon as every member trusts it, so
+ * that applications can get new certificates before the old ones stop working.
+ */
 export function roleSigner(snapshot: ClusterSnapshot): CertificateAuthority {
   const { authority, authorityChange: change } = snapshot.state;
   if (change?.step !== "trust") return authority;
@@ -71,8 +82,8 @@ export function roleSigner(snapshot: ClusterSnapshot): CertificateAuthority {
 }
 
 /**
- * Role certificates of the CA that will be removed. Members renew their certificates, the owners of these must ask
- * for new ones.
+ * Lists the valid role certificates that were signed by the CA that will be removed. Members renew their own
+ * certificates automatically, but the owners of role certificates must request new ones.
  */
 function endingWith({ state }: ClusterSnapshot, change: AuthorityChange, wallMs: number) {
   const goes = leavingAuthority(change);
@@ -112,7 +123,11 @@ function describeChange(
   };
 }
 
-/** Null: the member does not report. */
+/**
+ * Returns what a member reports about its certificates.
+ * @returns null if the member is unreachable or has no status, and undefined if its status has no such
+ * report.
+ */
 function certificatesOf(
   snapshot: ClusterSnapshot,
   id: ClusterSnapshot["selfId"],
@@ -121,7 +136,10 @@ function certificatesOf(
   return status === null || isUnreachable(snapshot, id) ? null : status.certificates;
 }
 
-/** The progress of a replacement, and the members that it waits for. */
+/**
+ * Returns a warning while the CA is being replaced. The warning names the phase and the members that the next
+ * step waits for.
+ */
 export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
   const change = snapshot.state.authorityChange;
   if (change == null) return [];
@@ -139,7 +157,7 @@ export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Null: the certificate cannot be read. */
+/** Returns the time at which a certificate expires, or null if the certificate cannot be parsed. */
 function endOf(certificatePem: string): string | null {
   try {
     return new Date(new X509Certificate(certificatePem).validTo).toISOString();

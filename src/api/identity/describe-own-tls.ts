@@ -1,4 +1,7 @@
-/** The owner's certificates on PostgreSQL's port, across the hosts. */
+/**
+ * Compares the hosts' user-provided TLS files for PostgreSQL's port: the server certificates, the client CAs
+ * and the revocation lists.
+ */
 import { NO_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -7,7 +10,7 @@ interface Host extends OwnTlsInUse {
   readonly name: string;
 }
 
-/** The members with PostgreSQL that have reported their certificates. */
+/** Lists the members with PostgreSQL that have reported their certificates. */
 function hostsOf(snapshot: ClusterSnapshot): readonly Host[] {
   return snapshot.state.members.flatMap(({ id, name, kind, asksPassword }) => {
     const certificates = statusOf(snapshot, id)?.certificates;
@@ -18,7 +21,10 @@ function hostsOf(snapshot: ClusterSnapshot): readonly Host[] {
 
 const namesOf = (hosts: readonly Host[]): string => hosts.map(({ name }) => name).join(", ");
 
-/** What works with one primary would not with the next. */
+/**
+ * Warns of user-provided TLS files that differ between the hosts. A client that can connect to one primary
+ * might then be locked out after a failover.
+ */
 export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
   const hosts = hostsOf(snapshot);
   const warn = (those: readonly Host[], among: readonly Host[], text: string, key: string) =>
@@ -48,7 +54,8 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
       "certificate-file and key-file",
     ),
     ...describeDifferentRoots(hosts),
-    // Each may lack what another has.
+    // The list for comparison is empty, so that the warning also appears if every host lacks a CA that
+    // another host trusts.
     ...warn(
       lacking,
       [],
@@ -64,7 +71,10 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Different intermediate CAs below one root are the same to a client. */
+/**
+ * Warns if the hosts' server certificates have different root CAs. Different intermediate CAs below one root
+ * make no difference to a client.
+ */
 export function describeDifferentRoots(hosts: readonly Pick<Host, "name" | "shown">[]): Warning[] {
   const roots = hosts.flatMap(({ name, shown }) =>
     shown?.path === undefined ? [] : [{ host: name, ...shown.path.root }],
@@ -86,7 +96,10 @@ export function describeDifferentRoots(hosts: readonly Pick<Host, "name" | "show
   ];
 }
 
-/** Who has signed the certificates that PostgreSQL shows instead of the cluster's. Empty: no host does. */
+/**
+ * Lists the issuers of the user-provided certificates that PostgreSQL presents instead of the cluster's. The
+ * list is empty if no host presents such a certificate.
+ */
 export function ownIssuers(snapshot: ClusterSnapshot): readonly string[] {
   return [...new Set(hostsOf(snapshot).flatMap(({ shown }) => shown?.issuer ?? []))];
 }

@@ -1,4 +1,6 @@
-/** Fetches the public keys of an identity provider, from its discovery document or from the configured URL. */
+/**
+ * Fetches the public keys of an identity provider, from its discovery document or from the configured URL.
+ */
 
 import type { JSONWebKeySet, JWK } from "jose";
 import { parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
@@ -7,13 +9,16 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { type IdentityProvider, validateUrl } from "../../cluster/identity/identity.ts";
 import { http } from "../../system/http.ts";
 
-/** For each of the two requests. */
+/** The timeout for each of the two requests: one for the discovery document, and one for the keys. */
 const DEADLINE_MS = 5_000;
 const BYTES_MAX = 262_144;
 const KEYS_MAX = 100;
 const PUBLIC_KINDS: ReadonlySet<unknown> = new Set(["RSA", "EC", "OKP"]);
 
-/** The error is a sentence. It contains nothing of the response. */
+/**
+ * Fetches a provider's public signing keys. An error is a sentence that names the URL, and quotes nothing
+ * else from a response.
+ */
 export async function fetchKeys(provider: IdentityProvider): Promise<Result<JSONWebKeySet, string>> {
   const uri = provider.jwksUri === undefined ? await discover(provider) : ok(provider.jwksUri);
   if (!uri.ok) return uri;
@@ -25,7 +30,10 @@ export async function fetchKeys(provider: IdentityProvider): Promise<Result<JSON
   return usable.length === 0 ? err(`${uri.value} contains no usable public key`) : ok({ keys: usable });
 }
 
-/** OpenID Connect Discovery 1.0, §4: the document must name the issuer that was asked. */
+/**
+ * Reads the URL of the provider's keys from its discovery document. The document must name the issuer that
+ * was asked (OpenID Connect Discovery 1.0, §4).
+ */
 async function discover(provider: IdentityProvider): Promise<Result<string, string>> {
   const { issuer } = provider;
   const place = `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`;
@@ -61,7 +69,10 @@ async function fetchJson(url: string, { caCertificate }: IdentityProvider): Prom
   }
 }
 
-/** Symmetric keys are left out: everybody who can verify with one can also sign. */
+/**
+ * Checks whether a JWK is a public key for verifying signatures. Symmetric keys are rejected, because
+ * everybody who can verify with such a key can also sign with it.
+ */
 function isPublicSigningKey(key: unknown): key is JWK {
   if (typeof key !== "object" || key === null) return false;
   const { kty, use, d, kid } = key as Json;

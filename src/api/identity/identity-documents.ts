@@ -3,7 +3,7 @@ import { t } from "elysia";
 import { IDENTITY_DEFAULTS, type IdentityProvider, PROVIDERS_MAX } from "../../cluster/identity/identity.ts";
 import { closed, orNull, ScopeSchema, ScopeWord } from "../http/schema.ts";
 
-/** Schemas of identity providers. */
+/** The API's schemas for the identity providers (OpenID Connect) whose tokens it accepts. */
 
 const url = (description: string) => t.String({ minLength: 8, maxLength: 300, description });
 const AlgorithmName = t.Union([

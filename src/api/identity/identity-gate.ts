@@ -8,7 +8,8 @@ import { IssuerKeys } from "./issuer-keys.ts";
 import { callerByCertificate, type ShownCertificate } from "./shown-certificate.ts";
 
 /**
- * Authenticates callers by a token of an identity provider, or by a client certificate (`roadmap/0014-identity.md`).
+ * Authenticates callers by a token of an identity provider, or by a client certificate
+ * (`roadmap/0014-identity.md`).
  */
 export class IdentityGate {
   readonly #ports: ApiPorts;
@@ -21,12 +22,13 @@ export class IdentityGate {
   }
 
   /**
-   * The caller that the request's token names, or without a token the connection's certificate. Null: the request has
-   * neither.
+   * Authenticates a request by its identity provider's token, or by the connection's client certificate if
+   * the request has no `Authorization` header.
    *
-   * @param shown the connection's verified client certificate.
-   * @throws {ApiProblem} (as a rejection) 401 for an invalid or expired token, 503 if the provider's keys are
-   *   missing.
+   * @param certificate the connection's verified client certificate.
+   * @returns null if neither applies, as for a request with one of guacamole's own tokens.
+   * @throws {ApiProblem} (as a rejection) 401 for an invalid or expired token or certificate, and 503 if the
+   * provider's keys are missing.
    */
   callerIn(authorization: string | null, shown: ShownCertificate | null): Promise<Caller> | null {
     if (shown !== null && (authorization === null || authorization === "")) return this.#callerBy(shown);
@@ -35,7 +37,7 @@ export class IdentityGate {
   }
 
   async #callerOf(token: string): Promise<Caller> {
-    // Read before the wait, during which they may change.
+    // The settings are read before the `await`, because they may change while the token is being checked.
     const settings = this.#ports.consensus()?.state.spec.identity;
     const identified = await this.check(token);
     if (!identified.ok) throw problemOf(identified.error);

@@ -12,7 +12,10 @@ import {
 import type { IdentityGate } from "./identity-gate.ts";
 import { describeProvider, providersFrom } from "./identity-section.ts";
 
-/** The identity providers whose tokens the API accepts (`roadmap/0014-identity.md`). */
+/**
+ * Builds the routes that show and set the identity providers whose tokens the API accepts
+ * (`roadmap/0014-identity.md`).
+ */
 export function identityRoutes(gate: IdentityGate) {
   return [
     read("GET /v1/access/identity-providers", {
@@ -38,7 +41,7 @@ export function identityRoutes(gate: IdentityGate) {
         });
       },
       async show(call) {
-        // The answer says whether the providers' keys can be fetched.
+        // The keys are fetched first, so that the answer shows whether each provider's keys can be loaded.
         await Promise.all(providersOf(call.state.spec).map((provider) => gate.keys.look(provider)));
         return describeIdentity(call, gate);
       },

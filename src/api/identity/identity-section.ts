@@ -1,4 +1,7 @@
-/** The spec's section `identity`: identity providers and client certificates. */
+/**
+ * Declares the spec's section `identity`, which holds the identity providers and the accepted client
+ * certificates.
+ */
 import { X509Certificate } from "node:crypto";
 import { t } from "elysia";
 import {
@@ -43,9 +46,10 @@ export const identity = section("identity", {
 });
 
 /**
- * The request in the form that is stored.
+ * Converts the providers of a request into the form that is stored.
  *
- * @throws {ApiProblem} 422 for a URL that keys cannot be fetched from, and for two providers with the same issuer.
+ * @throws {ApiProblem} 422 for a URL that keys cannot be fetched from, and for two providers with the same
+ * issuer.
  */
 export function providersFrom(requests: readonly ProviderRequest[]): readonly IdentityProvider[] {
   const providers = requests.map(asProvider);
@@ -67,7 +71,7 @@ function asProvider(request: ProviderRequest): IdentityProvider {
   };
 }
 
-/** In the form that a request can send back. */
+/** Converts a stored provider into the form that a client can send back in a request. */
 export function describeProvider(provider: IdentityProvider): ProviderRequest {
   const { audiences, algorithms, scopes, blockedSubjects, ...rest } = provider;
   return {
@@ -80,9 +84,9 @@ export function describeProvider(provider: IdentityProvider): ProviderRequest {
 }
 
 /**
- * The request in the form that is stored.
+ * Converts the client certificate settings of a request into the form that is stored.
  *
- * @throws {ApiProblem} 422 if a certificate cannot be read, or does not belong to a CA.
+ * @throws {ApiProblem} 422 if a certificate cannot be parsed, or is not a CA certificate.
  */
 export function clientCertificatesFrom({
   authorities: pems,
@@ -99,7 +103,7 @@ export function clientCertificatesFrom({
   };
 }
 
-/** In the form that a request can send back. */
+/** Converts the stored client certificate settings into the form that a client can send back in a request. */
 export function describeClientCertificates({
   authorities,
   scopes,

@@ -17,51 +17,64 @@ import type { IssuerKeys } from "./issuer-keys.ts";
 
 type Claims = Readonly<Record<string, unknown>>;
 
-/** Claims whose text is a list of words (RFC 8693 §4.2). */
+/** The claims whose value is a space-separated list (RFC 8693 §4.2). */
 const WORDS: ReadonlySet<string> = new Set(["scope", "scp"]);
 
 const NAME_CHARACTERS_MAX = 100;
 
+/** The caller that a valid token of an identity provider stands for. */
 export interface Identified {
   readonly provider: string;
-  /** `issuer#subject`. */
+  /** The caller's identity for the audit trail, in the form `issuer#subject`. */
   readonly by: string;
   readonly name: string | null;
-  /** Empty if no rule matches. */
+  /** The scopes that the provider's rules grant to the token. Empty if no rule matches. */
   readonly scopes: readonly Scope[];
-  /** When it expires or gets too old, without the tolerance for clocks. */
+  /**
+   * The time at which the token expires or exceeds the provider's maximum age, without the clock tolerance.
+   */
   readonly endsAtMs: number;
 }
 
-/** Why a token is refused. */
+/** The reason why a token is refused. */
 export interface NotIdentified {
-  /** `expired`: the token was valid. `no-keys`: it cannot be checked now. `invalid`: any other reason. */
+  /**
+   * `expired` means that the token was valid, but has expired or is too old. `no-keys` means that the
+   * provider's keys are missing, so the token cannot be checked at present. `invalid` covers every other
+   * reason.
+   */
   readonly kind: "expired" | "no-keys" | "invalid";
-  /** For the log, in a sentence. It contains nothing of the token except its issuer. */
+  /** The reason as a sentence for the log. It contains nothing of the token except its issuer. */
   readonly why: string;
-  /** Set once the signature was verified. */
+  /**
+   * The caller's identity, in the form `issuer#subject`. Null unless the signature was verified and the token
+   * has a valid subject.
+   */
   readonly by: string | null;
 }
 
-/** A signed JWT: three parts in base64url. Guacamole's own tokens look different. */
+/** Matches a signed JWT, which has three parts in base64url. Guacamole's own tokens have a different form. */
 const COMPACT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+$/;
 
-/** Whether a bearer token is from an identity provider. */
+/** Checks whether a bearer token has the form of an identity provider's token, which is a signed JWT. */
 export function isSignedToken(bearer: string): boolean {
   return COMPACT.test(bearer);
 }
 
 /**
- * An ID token, or an access token of RFC 9068. Providers sign other tokens with the same keys, for example logout
- * tokens.
+ * The accepted values of the `typ` header: those of an ID token, and of an access token of RFC 9068.
+ * Providers sign other tokens with the same keys, for example logout tokens.
  */
 const TYPES: ReadonlySet<string> = new Set(["jwt", "at+jwt", "application/at+jwt"]);
-/** OpenID Connect Core 1.0, §2: at most 255 ASCII characters. */
+/** Matches a valid `sub` claim, which has at most 255 ASCII characters (OpenID Connect Core 1.0, §2). */
 const SUBJECT = /^[\x20-\x7e]{1,255}$/;
 
 /**
- * @param wallMs this member's wall clock.
- * @param keys fetches the issuer's keys if they are missing or too old.
+ * Verifies a token against the provider that its `iss` claim names, and returns the caller's identity and
+ * scopes.
+ *
+ * @param keys the cache that fetches the issuer's keys if they are missing or too old.
+ * @param wallMs the time by this member's wall clock.
  */
 export async function identify(
   jwt: string,
@@ -128,7 +141,7 @@ function readUnverified(
     const { iss } = decodeJwt(jwt);
     return ok({ header, issuer: typeof iss === "string" ? iss : undefined });
   } catch (error) {
-    // Nothing in an unverified token can be trusted.
+    // The error's own message is not passed on, because nothing in an unverified token can be trusted.
     return err(error instanceof TooDeepError ? `it ${TOO_DEEP}` : "it cannot be read as a signed token");
   }
 }
@@ -139,7 +152,10 @@ function validateHeader({ alg, typ }: ProtectedHeaderParameters, provider: Ident
   return isKnown ? null : "it is neither an ID token nor an access token (typ)";
 }
 
-/** Puts errors of `jose` into plain words. Claims are checked only after the signature. */
+/**
+ * Turns an error of `jose` into a refusal with a plain reason. `jose` checks claims only after the signature,
+ * so the subject in an error about a claim can be trusted.
+ */
 function explain(error: unknown, provider: IdentityProvider): Result<Identified, NotIdentified> {
   const { name, issuer } = provider;
   if (error instanceof errors.JWTExpired) {
@@ -164,7 +180,7 @@ function explain(error: unknown, provider: IdentityProvider): Result<Identified,
   if (error instanceof errors.JWKSMultipleMatchingKeys)
     return refuse(`it does not name its key, and ${name} has several that fit`);
   if (error instanceof errors.JOSEError) return refuse(`it is invalid: ${error.code} (${name})`);
-  // For instance because the runtime does not support the key.
+  // Any other error may mean, for instance, that the runtime does not support the key.
   return refuse(`it cannot be verified (${name})`);
 }
 
@@ -186,15 +202,16 @@ function shown(issuer: string | undefined): string {
   return issuer === undefined ? "none" : issuer.replace(/\p{Cc}/gu, "?").slice(0, SHOWN_MAX);
 }
 
-// Name and scopes of a caller, from the claims of a verified token.
-
-/** The scopes of all rules that match these claims. */
+/** Returns the scopes of all rules that match the claims of a verified token. */
 export function scopesOf({ scopes }: IdentityProvider, claims: Claims): readonly Scope[] {
   const given = scopes.filter(({ claim, value }) => valuesOf(claims, claim).includes(value));
   return [...new Set(given.map(({ scope }) => scope))];
 }
 
-/** The person's name; null if the token has none, or one with control characters. */
+/**
+ * Returns the person's name from the claims of a verified token.
+ * @returns null if the token has no name, or a name with control characters.
+ */
 export function nameOf({ nameClaim }: IdentityProvider, claims: Claims): string | null {
   if (nameClaim === undefined) return null;
   const name = claimOf(claims, nameClaim);
@@ -203,14 +220,14 @@ export function nameOf({ nameClaim }: IdentityProvider, claims: Claims): string 
 }
 
 function valuesOf(claims: Claims, claim: string): readonly string[] {
-  // Unverified addresses are ignored: users can set them freely.
+  // An unverified email address is ignored, because users can set any address.
   if (claim === "email" && claims["email_verified"] !== true) return [];
   const value = claimOf(claims, claim);
   if (typeof value === "string") return WORDS.has(claim) ? value.split(" ") : [value];
   return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
 }
 
-/** Finds a claim by its name, which may contain dots, or by a path. */
+/** Finds a claim by its name, which may contain dots, or else by a dotted path into nested claims. */
 function claimOf(claims: Claims, claim: string): unknown {
   if (Object.hasOwn(claims, claim)) return claims[claim];
   return claim.split(".").reduce<unknown>((at, key) => {

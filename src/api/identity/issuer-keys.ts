@@ -1,6 +1,6 @@
 /**
- * Caches the public keys of the trusted identity providers. Keys are fetched when a token needs them, and kept, so
- * that logins continue while a provider cannot be reached.
+ * Caches the public keys of the trusted identity providers. Keys are fetched when a token needs them. They
+ * stay in the cache, so that logins continue to work while a provider cannot be reached.
  */
 import type { JSONWebKeySet, JWTVerifyGetKey } from "jose";
 import { createLocalJWKSet } from "jose";
@@ -12,21 +12,28 @@ import type { IdentityProvider } from "../../cluster/identity/identity.ts";
 import { fetchKeys } from "./fetch-keys.ts";
 
 /**
- * For this long keys are used without a new fetch. A key that the provider withdraws is accepted no longer than that.
+ * How long keys are used without a new fetch. After this time the next token starts a fetch, which drops the
+ * keys that the provider has withdrawn.
  */
 const FRESH_MS = 600_000;
-/** The minimum time between two fetches, however many tokens arrive. */
+/** The minimum time between two fetches from one provider, however many tokens arrive. */
 const RETRY_MS = 30_000;
-/** For this long keys remain usable if they cannot be fetched again. */
+/** How long keys remain usable after the last successful fetch, if they cannot be fetched again. */
 const KEPT_MS = 86_400_000;
 
 export interface KeysAge {
-  /** By the monotonic clock. Null: never. */
+  /** The time of the last successful fetch, by the monotonic clock. Null if no fetch has succeeded. */
   readonly fetchedAtMs: number | null;
+  /**
+   * The time at which the last fetch started, whether or not it succeeded. Null if there has been no fetch.
+   */
   readonly triedAtMs: number | null;
 }
 
-/** What a token needs: fetch the keys first, use the present ones, or refuse the token because there are none. */
+/**
+ * Decides how to get the keys for a token: `fetch` them first, `use` the cached keys, or refuse the token
+ * because there are `none`.
+ */
 export function keysStep(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fetch" | "use" | "none" {
   const { fetchedAtMs, triedAtMs } = age;
   const sinceMs = fetchedAtMs === null ? Number.POSITIVE_INFINITY : nowMs - fetchedAtMs;
@@ -36,12 +43,15 @@ export function keysStep(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fet
   return sinceMs < KEPT_MS ? "use" : "none";
 }
 
-/** The state of one provider's keys. */
+/** The state of one provider's cached keys. */
 export interface KeysStatus {
   readonly count: number;
-  /** By the wall clock. Null: not fetched since this member started. */
+  /**
+   * The time of the last successful fetch, by the wall clock. Null if the keys have not been fetched since
+   * this member started.
+   */
   readonly fetchedAtWallMs: number | null;
-  /** Why the latest fetch failed. Null: it succeeded. */
+  /** The reason why the latest fetch failed. Null if it succeeded, or if there has been no fetch. */
   readonly problem: string | null;
 }
 
@@ -58,7 +68,9 @@ interface Kept {
 export class IssuerKeys {
   readonly #clock: Clock;
   readonly #log: Log;
-  /** By the place that the keys come from. */
+  /**
+   * The cached keys, by a hash of the provider settings that determine where the keys come from (`placeOf`).
+   */
   readonly #kept = new Map<string, Kept>();
 
   constructor(clock: Clock, log: Log) {
@@ -67,8 +79,10 @@ export class IssuerKeys {
   }
 
   /**
-   * The function that verifies tokens with this key (`kid`; undefined: the token names none). May wait a few seconds
-   * for the provider, and fetches at most twice a minute. The error says why there are no keys.
+   * Returns the function that supplies the key for verifying a token. The call may wait a few seconds for the
+   * provider, and fetches at most twice a minute. An error says why there are no keys.
+   *
+   * @param keyId the token's `kid`, or undefined if the token names no key.
    */
   async verifierFor(
     provider: IdentityProvider,
@@ -76,7 +90,7 @@ export class IssuerKeys {
   ): Promise<Result<JWTVerifyGetKey, string>> {
     const kept = this.#of(provider);
     const isKnown = () => kept.keys.keys.some(({ kid }) => keyId === undefined || kid === keyId);
-    // A fetch is running, and may bring the missing key.
+    // The fetch that is already running may bring the missing key.
     if (kept.running !== null && !isKnown()) await kept.running;
     const step = keysStep(kept, isKnown(), this.#clock.nowMs());
     if (step === "fetch") await this.#fetch(provider, kept);
@@ -85,7 +99,10 @@ export class IssuerKeys {
     return ok(kept.get);
   }
 
-  /** Fetches the keys, unless the last fetch was a moment ago. */
+  /**
+   * Fetches a provider's keys and returns their status. No new fetch is started if one is running, or started
+   * less than `RETRY_MS` ago.
+   */
   async look(provider: IdentityProvider): Promise<KeysStatus> {
     const kept = this.#of(provider);
     if (kept.running !== null) await kept.running;
@@ -93,13 +110,13 @@ export class IssuerKeys {
     return this.statusOf(provider);
   }
 
-  /** Never fetches. */
+  /** Returns the status of a provider's cached keys, without fetching them. */
   statusOf(provider: IdentityProvider): KeysStatus {
     const { keys, fetchedAtWallMs, problem } = this.#of(provider);
     return { count: keys.keys.length, fetchedAtWallMs, problem };
   }
 
-  /** Drops the keys of providers that are no longer trusted. */
+  /** Drops the cached keys of all providers that are not in `providers`. */
   keepOnly(providers: readonly IdentityProvider[]): void {
     const known = new Set(providers.map(placeOf));
     for (const place of this.#kept.keys()) if (!known.has(place)) this.#kept.delete(place);

@@ -1,4 +1,4 @@
-/** Name and scopes of a caller, from a verified client certificate (`roadmap/0014-identity.md`). */
+/** Derives a caller's name and scopes from a verified client certificate (`roadmap/0014-identity.md`). */
 import type { Scope } from "../../cluster/identity/identity.ts";
 import {
   authorByCertificate,
@@ -9,24 +9,24 @@ import {
 import type { Caller } from "../http/access.ts";
 import { ApiProblem } from "../http/problem.ts";
 
-/** A certificate that a trusted CA signed, and whose private key the client has proven to have. */
+/** A client certificate that a trusted CA has signed, and whose private key the client has proven to have. */
 export interface ShownCertificate {
-  /** Distinguished names, in the form of RFC 4514. */
+  /** The subject's distinguished name. Like `issuer`, it has the form of RFC 4514. */
   readonly subject: string;
   readonly issuer: string;
   readonly attributes: Readonly<Record<CertificateAttribute, readonly string[]>>;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
-  /** Whether its extended key usage, if it has one, includes clients. */
+  /** True if the certificate has no extended key usage, or one that includes client authentication. */
   readonly isForClients: boolean;
 }
 
 /**
- * Applies the present rules to a certificate. A connection can be older than the rules, or than the certificate's
- * expiry.
+ * Applies the current rules to a connection's certificate. This is needed for each request, because the rules
+ * may have changed, or the certificate may have expired, since the connection was opened.
  *
- * @param wallMs this member's wall clock.
- * @throws {ApiProblem} 401. Only the audit trail has the reason.
+ * @param wallMs the time by this member's wall clock.
+ * @throws {ApiProblem} 401 if the certificate is refused. The reason goes only to the audit trail.
  */
 export function callerByCertificate(
   shown: ShownCertificate,
@@ -51,13 +51,15 @@ export function callerByCertificate(
   return { by, scopes: scopesBy(shown, rules), ...(isPrintable(name) ? { name } : {}) };
 }
 
-/** The scopes of all rules that match. */
+/** Returns the scopes of all rules that match the certificate. */
 function scopesBy({ attributes }: ShownCertificate, { scopes }: ClientCertificates): readonly Scope[] {
   const given = scopes.filter(({ attribute, value }) => (attributes[attribute] ?? []).includes(value));
   return [...new Set(given.map(({ scope }) => scope))];
 }
 
-/** Limit for both names together, which are stored as the author of each change. */
+/**
+ * The limit for the subject and the issuer together, because both are stored as the author of each change.
+ */
 const NAMES_CHARACTERS_MAX = 1_000;
 
 function whyNot(

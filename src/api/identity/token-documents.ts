@@ -1,4 +1,4 @@
-/** Schemas of API tokens. */
+/** The API's schemas for guacamole's own API tokens. */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

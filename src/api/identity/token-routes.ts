@@ -9,7 +9,7 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 import { NewTokenSchema, type TokenDocument, TokenRequestSchema, TokenSchema } from "./token-documents.ts";
 import type { TokenUse } from "./token-use.ts";
 
-/** The API's own tokens. */
+/** Builds the routes that list, create and revoke guacamole's own API tokens. */
 export function tokenRoutes(tokenUse: TokenUse) {
   const list = ({ ports, state }: ClusterCall): TokenDocument[] =>
     state.tokens.map((token) => {
@@ -83,7 +83,11 @@ function describeToken({ id, name, scope, createdAtMs, by, expiresAtMs }: ApiTok
   };
 }
 
-/** Null: the token does not expire. @throws {ApiProblem} 422 for two expiries, and for one in the past. */
+/**
+ * Returns the expiry time that a request asks for, or null if the token does not expire.
+ * @throws {ApiProblem} 422 if the request has both `expiresIn` and `expiresAt`, or a time that is invalid or
+ * in the past.
+ */
 function expiryOf(
   { expiresIn, expiresAt }: { readonly expiresIn?: number; readonly expiresAt?: string },
   wallMs: number,

@@ -4,12 +4,12 @@ import type { ApiToken, ClusterState } from "../../cluster/state.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { PROPOSE_DEADLINE_MS } from "../http/submit.ts";
 
-/** How often a member writes a token's last use to the log. */
+/** The minimum interval at which a member records a token's last use in the Raft log. */
 const TOLD_EVERY_MS = 3_600_000;
 
 /**
- * The last use of each token: exact for requests to this member, and to the hour in the cluster state, so that every
- * member can list unused tokens.
+ * Tracks when each API token was last used. The time is exact for requests to this member. The cluster state
+ * has the time to the hour, so that every member can list unused tokens.
  */
 export class TokenUse {
   readonly #ports: ApiPorts;
@@ -20,7 +20,7 @@ export class TokenUse {
     this.#ports = ports;
   }
 
-  /** Notes a request. Callers without a token (`local`, for instance) are ignored. */
+  /** Records that a caller has made a request. Callers without a token, such as `local`, are ignored. */
   note(by: string): void {
     const state = this.#ports.consensus()?.state;
     const token = state?.tokens.find(({ id }) => id === by);
@@ -34,7 +34,7 @@ export class TokenUse {
     void this.#tell(token, wallMs);
   }
 
-  /** Null: never, as far as this member knows. */
+  /** Returns the time of a token's last use, or null if this member knows of no use. */
   lastUsedAtMs({ id, lastUsedAtMs = 0 }: ApiToken): number | null {
     const atMs = Math.max(lastUsedAtMs, this.#usedAtMs.get(id) ?? 0);
     return atMs === 0 ? null : atMs;
@@ -50,12 +50,12 @@ export class TokenUse {
       const { kind } = await consensus.propose(command, PROPOSE_DEADLINE_MS);
       if (kind !== "applied") log.debug("token.use-not-told", { token: id, result: kind });
     } catch (error) {
-      // Nothing is lost: the next hour writes a later time.
+      // The failure is harmless, because a use of the token after the next hour records a later time.
       log.debug("token.use-not-told", { token: id, error: String(error) });
     }
   }
 
-  /** Drops the entries of tokens that no longer exist. */
+  /** Drops the entries of tokens that have been removed from the cluster state. */
   #forget({ tokens }: ClusterState): void {
     for (const known of [this.#usedAtMs, this.#toldAtMs]) {
       if (known.size <= tokens.length) continue;

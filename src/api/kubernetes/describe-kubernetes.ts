@@ -2,7 +2,7 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** What the leader cannot keep in Kubernetes. */
+/** Returns warnings about the Services and the chart's Secret that the Raft leader cannot maintain. */
 export function describeKubernetesTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
   if (leaderId === null || isUnreachable(snapshot, leaderId)) return [];

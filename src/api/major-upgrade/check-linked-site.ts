@@ -1,4 +1,7 @@
-/** Whether the linked site could go on after a major upgrade: the question on the site that writes, and the answer on the one that follows. */
+/**
+ * Checks whether the linked standby cluster could continue after a major upgrade. This file has both the
+ * request on the primary site, and the answer on the standby cluster.
+ */
 
 import { CHECK_MAJOR } from "../../cluster/major-upgrade/calls.ts";
 import { shouldRun } from "../../cluster/member.ts";
@@ -17,13 +20,18 @@ import { conflict } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { exchangeWith, plain } from "../site/link-client.ts";
 
-/** Longer than a host's check, and shorter than the command line waits. */
+/**
+ * The timeout for the linked site's answer. It is longer than the check of one host takes, and shorter than
+ * the command line waits.
+ */
 const ANSWER_MS = 55_000;
 const GREETING_MS = 5_000;
 const CLAUSES_MAX = 20;
 
 /**
- * @param isUnchecked an operator has named the site in `clone`: what speaks against it is only told.
+ * Asks the linked site whether it is ready for the major version `to`.
+ * @param isUnchecked true if the operator has named the site in `clone`. The site's objections are then only
+ * reported, and do not refuse the upgrade.
  * @returns sentences for the operation's log.
  * @throws {ApiProblem} 409 `upgrade-refused`
  */
@@ -55,7 +63,7 @@ export async function checkLinkedSite(
       `the site ${name} has not finished its upgrade to guacamole 0.5.0, so it could not clone the new major version`,
       "Upgrade guacamole there first.",
     );
-  // Only one member is asked, since each would have all hosts make a trial.
+  // Only one member is asked, because each member would run the test on all hosts of its site.
   const answers =
     speaker === undefined
       ? greeted
@@ -80,7 +88,7 @@ export async function checkLinkedSite(
   ];
 }
 
-/** The following site's answer, a clause each. */
+/** Returns the standby cluster's answer to that request, with each objection and notice as a clause. */
 export async function readinessForMajor(ports: ApiPorts, major: number): Promise<Partial<Readiness>> {
   const snapshot = readSnapshot(ports);
   const { state } = snapshot;

@@ -1,4 +1,4 @@
-/** The major upgrade of PostgreSQL, and the way back. */
+/** The endpoints for a major upgrade of PostgreSQL, and for its rollback. */
 
 import { endedProtections } from "../../cluster/backup/protections.ts";
 import { CODE_AUTHORS } from "../../cluster/major-upgrade/calls.ts";
@@ -129,7 +129,11 @@ export const majorRoutes = [
   }),
 ];
 
-/** Others may have been set for the new major. @throws {ApiProblem} 409 */
+/**
+ * Checks that the old major version starts with the current parameters, because parameters may have been
+ * changed for the new version.
+ * @throws {ApiProblem} 409
+ */
 async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBack: WayBack): Promise<void> {
   const { memberId, from: major } = wayBack;
   const parameters = parametersOf(state.spec.postgres?.parameters, memberId, "primary") ?? {};

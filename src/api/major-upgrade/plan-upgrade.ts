@@ -1,4 +1,4 @@
-/** Turns a request for an upgrade into its plan. */
+/** Validates an API request for a major upgrade, and turns it into an `UpgradePlan`. */
 
 import { archiveDirectoryOf, directoryCommands } from "../../cluster/backup/archive-setting.ts";
 import { freeDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
@@ -17,7 +17,10 @@ import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { requireAdmitted } from "../http/submit.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
 
-/** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */
+/**
+ * @throws {ApiProblem} 409 `upgrade-refused` with every objection, another 409 if the cluster's state forbids
+ * an upgrade, or 422 for an invalid field.
+ */
 export function planUpgrade(
   snapshot: ClusterSnapshot,
   request: UpgradeRequest,
@@ -42,7 +45,8 @@ export function planUpgrade(
   if (cloned.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
   const archive = archiveIn(state, request);
-  // The log would refuse these commands only at the commit point.
+  // `apply()` would refuse the new archive commands of a drill only at the commit point, after the downtime
+  // has begun.
   if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
   const untested = whyUntested(to);
   if (untested !== null && request.allowUntested !== true)
@@ -69,7 +73,11 @@ export function planUpgrade(
   return { plan, notes: [...draft.value.notes, ...keysInCommands(Object.entries(archive ?? {}))] };
 }
 
-/** The new major's archive. Null: the request has commands, or the cluster archives in another way. @throws {ApiProblem} 409, 422 */
+/**
+ * Returns the archive directory for the new major version. Returns null if the request gives archive commands
+ * instead, or if the cluster does not archive into a directory.
+ * @throws {ApiProblem} 409, 422
+ */
 function directoryIn(state: ClusterState, request: UpgradeRequest): string | null {
   const { to, archiveDirectory, archiveCommand, restoreCommand } = request;
   const hasCommands = (archiveCommand ?? restoreCommand) !== undefined;
@@ -83,7 +91,11 @@ function directoryIn(state: ClusterState, request: UpgradeRequest): string | nul
   return hasCommands || present === null ? null : freeDirectoryOf(state, present, to);
 }
 
-/** Null: the commands stay. @throws {ApiProblem} 422 */
+/**
+ * Returns the `archive_command` and `restore_command` for the new major version, or null if the commands stay
+ * unchanged.
+ * @throws {ApiProblem} 422
+ */
 function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | null {
   const { cluster = {}, ...others } = state.spec.postgres?.parameters ?? {};
   const directory = directoryIn(state, request);
@@ -92,7 +104,7 @@ function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | n
     restore_command: restoreCommand = request.restoreCommand,
   } = directory === null ? {} : directoryCommands(directory);
   if (archiveCommand === undefined && restoreCommand === undefined) {
-    // The hosts' checks see no command then.
+    // With `archive_mode` off, the hosts' checks do not see the `archive_command`, so it is checked here.
     if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))
       throw invalidField(
         "archiveCommand",

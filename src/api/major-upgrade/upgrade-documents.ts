@@ -1,3 +1,4 @@
+/** The request and response schemas of the endpoints for a major upgrade. */
 import { type Static, t } from "elysia";
 import { archiveDirectorySchema } from "../backup/archive-setting.ts";
 import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";

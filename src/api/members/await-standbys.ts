@@ -1,4 +1,7 @@
-/** A request that takes a standby away waits a moment for another that is about to acknowledge commits, as the former primary is after a switchover. */
+/**
+ * A request that takes a standby out of service waits briefly for another standby that is about to
+ * acknowledge commits. The former primary is such a standby just after a switchover.
+ */
 
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -7,7 +10,11 @@ import { PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
-/** @returns the cluster as soon as commits need none of these members, or no other can relieve them, or the wait is over. */
+/**
+ * Waits until commits need none of `members`, or no other standby is expected to replace them, or the time is
+ * over.
+ * @returns the snapshot of the cluster at that moment.
+ */
 export async function awaitStandbys(
   ports: ApiPorts,
   members: readonly Member[],

@@ -9,7 +9,7 @@ import { requireConsensus } from "../http/read-snapshot.ts";
 import { ConsensusSchema } from "./consensus-documents.ts";
 import { describeConsensus } from "./describe-consensus.ts";
 
-/** The state of the Raft group, and a backup of the cluster state. */
+/** The endpoints that show the state of the Raft group, and that download a backup of the cluster state. */
 export const consensusRoutes = [
   read("GET /v1/consensus", {
     scope: "viewer",
@@ -47,7 +47,10 @@ async function writeBackup(ports: ApiPorts): Promise<StateBackup> {
   }
 }
 
-/** The file is deleted at once, while it is still open: so nothing stays behind, however the transfer ends. */
+/**
+ * Sends the backup file as the response. The file is unlinked as soon as it is open, so that nothing remains
+ * on disk however the transfer ends.
+ */
 function sendBackup(ports: ApiPorts, { path, term, index }: StateBackup): Response {
   const file = openSync(path, "r");
   unlinkSync(path);

@@ -1,3 +1,4 @@
+/** The spec's section `consensus`, which sets the maximum number of Raft voters. */
 import { t } from "elysia";
 import { DEFAULT_SPEC, votersMaxOf } from "../../cluster/spec/spec.ts";
 import { closed, orNull } from "../http/schema.ts";

@@ -7,6 +7,7 @@ const BY_HAND =
 const CHOOSE =
   "If this cluster is the one to keep, 'guacamole recover confirm CLUSTER' stops the other. If it is a drill or a copy, keep applications and the archive away from it.";
 
+/** For each reason why a former member still runs, the warning's explanation and its hint. */
 const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: string]>> = {
   "not-told": ["It is not told to stop, because this cluster came from a backup and may be a drill", CHOOSE],
   "survivor-takes-part": [
@@ -26,7 +27,10 @@ const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: st
   ],
 };
 
-/** Members of a cluster that this one was recovered from, whichever member hears them. */
+/**
+ * Returns a warning for each member that still runs in a cluster from which this one was recovered. The
+ * reports of all reachable members are combined.
+ */
 export function describeFormerMembers(snapshot: ClusterSnapshot): Warning[] {
   const heard = snapshot.state.members.flatMap(({ id, name: reporter }) =>
     isUnreachable(snapshot, id)
@@ -34,7 +38,7 @@ export function describeFormerMembers(snapshot: ClusterSnapshot): Warning[] {
       : (statusOf(snapshot, id)?.formerMembers ?? []).map((former) => ({ ...former, reporter })),
   );
   return [...Map.groupBy(heard, ({ name }) => name)].map(([name, reports]) => {
-    // A later release may know more reasons.
+    // A member of a later release may report a reason that this release does not know.
     const [why, hint] = WORDS[reports[0]?.why ?? "agrees"] ?? ["It does not stop", CHOOSE];
     return {
       code: "former-member-runs",

@@ -1,4 +1,7 @@
-/** Warnings about data that stays in its place until an operator decides (`decision/failover/data-gate.ts`). */
+/**
+ * Warnings about a member's data directory that guacamole leaves untouched until an operator decides what to
+ * do with it (`decision/failover/data-gate.ts`).
+ */
 
 import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import { doubtOf } from "../../cluster/failover/known-data.ts";
@@ -17,8 +20,13 @@ export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
+/**
+ * Detects a replaced data directory by comparing the member's status with what the cluster state has recorded
+ * about its data.
+ */
 function foundByLog(snapshot: ClusterSnapshot, member: Member, status: MemberStatus): FoundRestore | null {
-  // A status from before the latest note may show less than the note.
+  // A status that is older than the latest record of the member's data may show less WAL than that record, so
+  // only a later status is compared.
   const isLater = (status.logIndex ?? 0) > (member.logIndex ?? 0);
   const doubt = isLater ? doubtOf(snapshot, status) : null;
   return doubt?.kind === "other"

@@ -1,4 +1,4 @@
-/** One member as the API shows it. */
+/** Builds the API's document for one member, from the cluster state and the member's status. */
 
 import { nothingLeft, unreachable } from "../../base/assert.ts";
 import { formatPosition } from "../../base/lsn.ts";
@@ -82,7 +82,10 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
   };
 }
 
-/** Who stopped its PostgreSQL, by the token's name if it has one. */
+/**
+ * Describes an operator's stop of the member's PostgreSQL, or returns null if there is none. The operator is
+ * shown by the token's name if it has one.
+ */
 export function describeStop({ tokens }: ClusterState, { stopped }: Member): MemberDocument["stopped"] {
   if (stopped === undefined) return null;
   const { by, atMs, reason = null, isHostAway = false } = stopped;
@@ -119,7 +122,10 @@ function describeHookResult({ hook, isOk, attempts = 1, detail, atMs }: HookResu
   return { hook, isOk, attempts, detail, at: toInstant(atMs) };
 }
 
-/** The hooks of all members, in the order in which they run. Members that report none are left out. */
+/**
+ * Describes the hooks of all members, each member's in the order in which they run. Members that report no
+ * hooks are left out.
+ */
 export function describeAllHooks(snapshot: ClusterSnapshot): HooksDocument {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const { named = [], results = [] } = statusOf(snapshot, id)?.hooks ?? {};
@@ -130,7 +136,10 @@ export function describeAllHooks(snapshot: ClusterSnapshot): HooksDocument {
   });
 }
 
-/** Tags with their defaults. */
+/**
+ * Describes a member's tags. An unset tag shows its default, except `isNoLoadBalance` and `custom`, which are
+ * left out.
+ */
 export function describeTags({
   failoverPriority,
   isNoFailover,
@@ -155,7 +164,7 @@ export function describeTags({
 
 type Vote = Pick<MemberDocument, "vote" | "voting" | "isLeaving" | "isCaughtUp" | "matchLag">;
 
-/** A member's role in the Raft group. Only the leader knows how far it has caught up. */
+/** Describes a member's role in the Raft group. Only the leader knows how far the member has caught up. */
 function describeVote({ raft, selfId }: ClusterSnapshot, { id, voting, isLeaving }: Member): Vote {
   const isLearner = [...raft.config.learners, ...raft.config.learnersNext].includes(id);
   const isLeaderHere = raft.role === "leader" && id === selfId;
@@ -182,7 +191,7 @@ const WORK_STATES = {
   stop: "stopping",
 } as const;
 
-/** A member's state in one word. */
+/** Returns a member's state as one word, such as `streaming`. */
 export function stateOf(snapshot: ClusterSnapshot, member: Member, status: MemberStatus | null): string {
   if (status === null) return "unknown";
   if (isUnreachable(snapshot, member.id)) return "unreachable";

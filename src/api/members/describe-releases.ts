@@ -1,4 +1,8 @@
-/** An upgrade that is not finished: members, or a member and its supervisor, run different releases. Or a host's file is not in force. */
+/**
+ * Warnings about an unfinished upgrade of guacamole, in which members, or a member and its supervisor, run
+ * different releases. This file also warns about a host's configuration file, if its settings are not in
+ * effect or name paths inside the data directory.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { type PendingUpgrade, pendingUpgrade } from "../../cluster/members/upgrade.ts";
@@ -7,12 +11,18 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** Null: not every member is upgraded yet, or no upgrade is pending. */
+/**
+ * Returns the upgrade of guacamole that waits to be finished. Returns null if there is none, or if not every
+ * member is known to be upgraded yet.
+ */
 export function upgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
   return pendingUpgrade(snapshot.state, (id) => heardStatusOf(snapshot, id));
 }
 
-/** Null: the member cannot be reached, and may run another release by now. */
+/**
+ * Returns the member's status, or null if the member is unreachable, because it may run another release by
+ * now.
+ */
 export function heardStatusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
   return isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
 }

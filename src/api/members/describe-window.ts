@@ -1,4 +1,7 @@
-/** The maintenance window as the API shows it: its next times, when a pending restart happens, and why it has not. */
+/**
+ * Describes the maintenance window for the API: its next times, when a pending restart will happen, and why a
+ * restart has not happened.
+ */
 import { shouldRun } from "../../cluster/member.ts";
 import { nextStart, openStart, usableStart } from "../../cluster/members/window.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -9,7 +12,10 @@ import { describeMaintenance } from "./maintenance-section.ts";
 import type { RestartWindowDocument, WindowDocument } from "./window-documents.ts";
 
 const WINDOWS_SHOWN = 3;
-/** More than the clocks of sound hosts differ. */
+/**
+ * How far in the future `windows.afterMs` may lie before a wrong clock is reported. The clocks of healthy
+ * hosts differ by less.
+ */
 const AHEAD_MS_MAX = 5 * 60_000;
 
 export function describeWindow(state: ClusterState, nowMs: number): WindowDocument {
@@ -28,7 +34,10 @@ function span(startMs: number, durationMs: number) {
   return { start: toInstant(startMs), end: toInstant(startMs + durationMs) };
 }
 
-/** The field `restartWindow` of a document. Empty: no restart happens by itself. */
+/**
+ * Returns the field `restartWindow` of a document, or an empty object if no restart will happen
+ * automatically.
+ */
 export function describeRestartWindow(
   { spec: { maintenance }, windows, restart }: ClusterState,
   nowMs: number,
@@ -50,7 +59,10 @@ export function describeRestartWindow(
   );
 }
 
-/** A restart is still pending although a window has passed, or no window can be used. */
+/**
+ * Returns a warning if a restart is still pending although a window has passed, or if a wrong clock has made
+ * the next windows unusable.
+ */
 export function describeMissedWindow(snapshot: ClusterSnapshot, now: string): Warning[] {
   const { windows, members } = snapshot.state;
   if (windows?.pending === undefined) return [];

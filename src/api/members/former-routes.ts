@@ -15,7 +15,7 @@ const ConfirmationSchema = t.Object(
 );
 export type ConfirmationDocument = Static<typeof ConfirmationSchema>;
 
-/** The clusters that this one was recovered from. */
+/** The endpoint that confirms that this cluster replaces the clusters from which it was recovered. */
 export const formerRoutes = [
   command("POST /v1/recover/confirm", {
     scope: "admin",

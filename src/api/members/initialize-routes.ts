@@ -1,4 +1,7 @@
-/** Creates the cluster's PostgreSQL, or takes over one that runs on a member's host. */
+/**
+ * The endpoint that creates the cluster's PostgreSQL data, or adopts a PostgreSQL that already runs on a
+ * member's host.
+ */
 import type { Member } from "../../cluster/member.ts";
 import { firstParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
 import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
@@ -60,10 +63,15 @@ export const initializeRoutes = [
   }),
 ];
 
-/** @throws {ApiProblem} unless every member with PostgreSQL reports its hardware, since a silent one may be the smallest. */
+/**
+ * Returns the initial parameters for a workload, tuned to the hardware of the weakest member.
+ * @throws {ApiProblem} unless every member with PostgreSQL reports its hardware, because a member that does
+ * not answer may be the smallest.
+ */
 async function tuning(ports: ApiPorts, state: ClusterState, tune: Workload, segmentMb: number) {
   const { weakest, machines, unseen } = await askMachines(ports, state);
-  // An older supervisor would run initdb without the parameters, and does not say whether it shares its host.
+  // An older supervisor would run `initdb` without the parameters, and does not report whether it shares its
+  // host with another member.
   const older = machines.filter(({ memoryId }) => memoryId === undefined);
   const [unfit] = [...unseen, ...older.map(({ member }) => ({ member, why: "it is older than 0.6.0" }))];
   if (unfit !== undefined)
@@ -76,7 +84,10 @@ async function tuning(ports: ApiPorts, state: ClusterState, tune: Workload, segm
   return { tune, parameters: firstParameters(weakest, tune, segmentMb, own) };
 }
 
-/** The member that got the request, or, if that is a witness, the first member with PostgreSQL. */
+/**
+ * Returns the default for the first primary: the member that received the request or, if that is a witness,
+ * the first member with PostgreSQL.
+ */
 export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {
   const data = state.members.filter(({ kind }) => kind === "data");
   const member = data.find(({ id }) => id === selfId) ?? data[0];

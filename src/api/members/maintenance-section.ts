@@ -9,7 +9,7 @@ import { type Maintenance, MaintenanceSchema } from "./window-documents.ts";
 const DURATION_MS_MIN = 1_000;
 const DURATION_MS_MAX = 7 * 86_400_000;
 
-/** The scope is that of a restart by hand. */
+/** Changing this section needs the same scope as a manual restart. */
 export const maintenance = section("maintenance", {
   scope: "operator",
   schema: orNull(MaintenanceSchema),
@@ -21,7 +21,10 @@ export function describeMaintenance({ schedule, durationMs, ...rest }: Maintenan
   return { schedule, duration: formatDuration(durationMs), ...rest };
 }
 
-/** @throws {ApiProblem} 422 */
+/**
+ * Converts the API's form of the maintenance window to the form in the spec.
+ * @throws {ApiProblem} 422 if the schedule, the time zone or the duration is invalid.
+ */
 export function maintenanceFrom({
   schedule,
   duration,

@@ -1,4 +1,4 @@
-/** Schemas of a member: its state, and what can be changed. */
+/** The API's schemas for a member: its state, and the requests that change it. */
 
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
@@ -36,7 +36,10 @@ export const HooksSchema = t.Array(
 
 export type HooksDocument = Static<typeof HooksSchema>;
 
-/** They count beside those of the member's guacamole.toml. */
+/**
+ * The tags for load balancers' health checks. They apply in addition to the tags in the member's
+ * `guacamole.toml`.
+ */
 export const BALANCING_TAGS = {
   isNoLoadBalance: t.Optional(
     t.Boolean({ description: "Health checks send read traffic to other standbys" }),

@@ -106,9 +106,10 @@ export const memberRoutes = [
     async run({ ports, params: { name }, body: { voting, zone, ...others }, onChange, reply }, commit) {
       const before = readSnapshot(ports).state;
       const memberId = namedMember(before, name).id;
-      // The stored form of "no zone" is an empty text.
+      // The cluster state stores "no zone" as an empty string.
       const tags = zone === undefined ? others : { ...others, zone: zone ?? "" };
-      // This part can be refused, so it comes first: then a refusal changes nothing.
+      // The change of the vote can be refused, so it is committed before the tags. A refused request then
+      // changes nothing.
       if (voting !== undefined) {
         await commit({ kind: "set-member-voting", memberId, voting }, `voting ${name}`);
         onChange();
@@ -180,7 +181,10 @@ export const memberRoutes = [
   }),
 ];
 
-/** The id of the data that is given up: only from a current status, and only if every member knows the field. */
+/**
+ * Returns the id of the data directory that a reinitialization discards. The id is left out unless the member
+ * is reachable and every member knows the field (feature level 6).
+ */
 function presentData(snapshot: ClusterSnapshot, { id }: Member): { readonly dataId?: string } {
   const dataId = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.promises.dataId;
   return dataId === undefined || snapshot.state.featureLevel < 6 ? {} : { dataId };
@@ -199,7 +203,7 @@ function describeFork(fork: Fork): ForkDocument {
   };
 }
 
-/** @throws {ApiProblem} 404 */
+/** @throws {ApiProblem} 404 if no member has this name. */
 function showMember(snapshot: ClusterSnapshot, name: string): MemberDocument {
   return describeMember(snapshot, namedMember(snapshot.state, name, 404));
 }

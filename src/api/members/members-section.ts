@@ -1,4 +1,7 @@
-/** The section `members` of a document: tags by name. They belong to the members, so the spec and its versions do not have them. */
+/**
+ * The section `members` of a spec document, which has each member's tags by the member's name. The tags are
+ * stored with the members, so the stored spec and its versions do not contain them.
+ */
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { type MemberTags, type TagChange, withTags } from "../../cluster/member.ts";
@@ -22,7 +25,7 @@ export const members = {
 
 export type SentTags = Static<typeof members.schema>;
 
-/** What a member has for a tag that was never set. */
+/** The value of each tag that was never set. */
 const UNSET = {
   failoverPriority: 0,
   isNoFailover: false,
@@ -34,14 +37,18 @@ const UNSET = {
 } as const satisfies Required<MemberTags>;
 
 interface ReadTags {
-  /** Only what differs. */
+  /** Only the tags that differ from the current ones. */
   readonly tags: readonly TagChange[];
-  /** The state with them. */
+  /** The cluster state with the changed tags applied. */
   readonly state: ClusterState;
   readonly notices: readonly string[];
 }
 
-/** A name without a member is no error, since one file serves while a host is replaced, and before one is added. It is told each time. */
+/**
+ * Compares the tags in a request with the current ones. A name that belongs to no member is no error, because
+ * the same spec file is used while a host is replaced, and before a host is added. Such a name gets a notice
+ * each time.
+ */
 export function readTags(state: ClusterState, sent: SentTags = {}): ReadTags {
   const tags: TagChange[] = [];
   const tagged = state.members.map((member) => {
@@ -65,7 +72,10 @@ export function readTags(state: ClusterState, sent: SentTags = {}): ReadTags {
   return { tags, state: tags.length === 0 ? state : { ...state, members: tagged }, notices };
 }
 
-/** The section as it would be sent: each member, with the tags that are set. */
+/**
+ * Returns the section in the form of a request: each member, with those of its tags that differ from the
+ * defaults.
+ */
 export function describeTags(state: ClusterState): SentTags {
   const unset: Readonly<Record<string, unknown>> = UNSET;
   const setIn = (tags: MemberTags) =>

@@ -10,29 +10,32 @@ import type { Refusal } from "../http/ports.ts";
 import type { ProblemDocument } from "../http/problem.ts";
 import type { AdmissionDocument, AdmitRequestDocument } from "./setup-documents.ts";
 
-/** The feature level of the joining member. */
+/** The HTTP header in which a joining member sends its feature level. */
 export const FEATURE_LEVEL_HEADER = "x-guacamole-feature-level";
 
 const CA_DEADLINE_MS = 5_000;
 const JOIN_DEADLINE_MS = 30_000;
-/** A member that is busy may be silent for a while. */
+/**
+ * How long a request is repeated while the other member answers that it is starting. A busy member may do so
+ * for a while.
+ */
 const AWAY_MS = 10_000;
 
 export interface AdmissionRequest {
-  /** host:port of the API of any member. */
+  /** The `host:port` of the API of any member. */
   readonly address: string;
   readonly token: JoinTokenParts;
-  /** If given, the cluster must have this name. Checked before the token is used. */
+  /** If not null, the cluster must have this name. The name is checked before the token is used. */
   readonly expectedName: string | null;
   readonly joiner: Omit<AdmitRequestDocument, "tokenId" | "secret">;
 }
 
 /**
- * The joining member's side of `join`. It fetches the CA's certificate from a member that it does not trust yet,
- * compares it with the fingerprint in the join token, and sends the secret only over a connection that this CA
- * proves.
+ * Carries out the joining member's side of `guacamole join`. It fetches the CA's certificate from a member
+ * that it does not trust yet, and compares the certificate with the fingerprint in the join token. It sends
+ * the token's secret only to a server whose certificate that CA has signed.
  *
- * `caPem` in the result is the compared certificate, not the one in the answer.
+ * `caPem` in the result is the certificate that was compared, not the one in the answer.
  */
 export async function requestAdmission(
   request: AdmissionRequest,
@@ -86,7 +89,10 @@ export async function requestAdmission(
   );
 }
 
-/** The CA that a member shows, which is not verified: the caller compares it with a token. */
+/**
+ * Fetches the CA's certificate and the cluster's name from a member. The connection is not verified, so the
+ * caller must compare the certificate with the fingerprint in a token.
+ */
 export async function fetchCa(
   address: string,
   route: Route,
@@ -111,6 +117,7 @@ export async function fetchCa(
   return ok({ caPem: text, clusterName: percentDecoded(headers.get("x-guacamole-cluster") ?? "") });
 }
 
+/** Sends the request, and repeats it for a limited time while the member answers that it is starting. */
 async function askWhenAwake(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
   const patience = new Patience(AWAY_MS);
   let answer = await http(request);
@@ -118,7 +125,9 @@ async function askWhenAwake(request: HttpRequest): Promise<Result<HttpAnswer, Ht
   return answer;
 }
 
-/** The other member's refusal, if it was guacamole that answered. */
+/**
+ * Converts an error response to a refusal. If guacamole sent the response, the refusal is the other member's.
+ */
 function readRefusal({ status: said, text }: HttpAnswer, address: string): Refusal {
   const problem = jsonObjectIn<ProblemDocument>(text);
   if (problem === null) {
@@ -126,9 +135,9 @@ function readRefusal({ status: said, text }: HttpAnswer, address: string): Refus
     return { status: 502, code: "peer-unreachable", message, hint: null };
   }
   const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === said) ?? 502;
-  // The log with the details is on the other host.
+  // The message names the other member, because the log with the details is on that host.
   const message = said === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
-  // A newer release may have codes that this one lacks. They are passed on.
+  // A newer release may send codes that this one does not know. They are passed on unchanged.
   return { status, code: problem.code as Refusal["code"], message, hint: problem.hint ?? null };
 }
 
@@ -141,12 +150,18 @@ function refuse(
   return err({ status, code, message, hint });
 }
 
-/** Trusts every member of the CA's cluster, at any address: an address proves nothing. */
+/**
+ * Returns TLS options that trust every member of this CA's cluster at any address, because an address proves
+ * nothing.
+ */
 export function anyMemberOf(caPem: string): HttpRequest["tls"] {
   return { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember };
 }
 
-/** The CA also signs certificates for roles. Only a member's certificate counts here. */
+/**
+ * Returns an error unless the certificate is a member's. The CA also signs certificates for roles, which must
+ * not be accepted from a server.
+ */
 function whyNoMember(
   _host: string,
   { subject }: { readonly subject?: { readonly CN?: unknown } },

@@ -31,7 +31,10 @@ import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-docu
 
 const TIMEOUT_SECONDS = RESTART_TIMEOUT_MS / 1000;
 
-/** Planned restarts of PostgreSQL, on one member or rolling (`roadmap/0011-planned-restarts.md`). */
+/**
+ * The endpoints for planned restarts of PostgreSQL, on one member or rolling
+ * (`roadmap/0011-planned-restarts.md`), for reloads, and for pausing, resuming and cancelling operations.
+ */
 export const restartRoutes = [
   operation("POST /v1/restart", {
     scope: "operator",
@@ -130,8 +133,10 @@ function steeringRoute<Word extends Steering>(wish: Word, summary: string, descr
 }
 
 /**
- * A switchover can be taken back while its primary has not begun to shut down. If that begins just now, a failover follows, so not where a
- * failover may lose commits.
+ * Returns the command that pauses, resumes or cancels an operation.
+ *
+ * A switchover can be cancelled until its primary starts to shut down. If the shutdown starts at that very
+ * moment, a failover follows. So a switchover is not cancelled where a failover may lose commits.
  */
 function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering, caller: Caller): Change {
   const { switchover, reign, operations } = snapshot.state;
@@ -162,7 +167,7 @@ interface Planned {
   readonly timeoutSeconds?: number;
 }
 
-/** Checks everything that can be known before the restart starts. */
+/** Checks everything that can be known before the restart starts, and returns the command that starts it. */
 async function planRestart(ports: ApiPorts, operationId: string, planned: Planned): Promise<Change> {
   const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
   const { members } = planned;
@@ -180,8 +185,8 @@ async function planRestart(ports: ApiPorts, operationId: string, planned: Planne
       "After a parameter change, it takes a few seconds until 'guacamole config diff' shows the pending restart.",
     );
   if (onlyIfPending) requireEffect(snapshot, reign, waiting);
-  // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their
-  // turn comes.
+  // The targets include members without a pending restart. They may not have noticed a changed parameter yet,
+  // so each is checked again when it is next in line.
   const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
   if (!allowStall) for (const member of waiting) requireOthers(snapshot, member);
   return {
@@ -199,7 +204,10 @@ function isWaiting(snapshot: ClusterSnapshot, { id }: Member): boolean {
   return (statusOf(snapshot, id)?.pendingRestart ?? []).length > 0;
 }
 
-/** @throws {ApiProblem} 409 */
+/**
+ * Returns the id of the member's running PostgreSQL instance.
+ * @throws {ApiProblem} 409 if the member has no server that can be restarted now.
+ */
 function instanceOf(snapshot: ClusterSnapshot, member: Member): string {
   if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
   if (member.isLeaving) throw unsuitable(`${member.name} is being removed`);
@@ -217,7 +225,10 @@ function unsuitable(why: string): ApiProblem {
   );
 }
 
-/** @throws {ApiProblem} 409 `condition-not-met`. */
+/**
+ * @throws {ApiProblem} 409 `condition-not-met` if restarting these members would put no pending parameter
+ * into effect.
+ */
 function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members: readonly Member[]): void {
   const why = whyInVain(
     statusOf(snapshot, primaryId),
@@ -226,6 +237,10 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
   if (why !== null) throw conflict("condition-not-met", `${why}. Nothing was restarted.`);
 }
 
+/**
+ * Returns why commits would wait while this member restarts. Returns null if they would not, or if no primary
+ * is seen.
+ */
 function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
   const [reign, primary] = [snapshot.state.reign, seenPrimary(snapshot)];
   if (reign === null || primary === null) return null;
@@ -235,7 +250,10 @@ function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | nu
   });
 }
 
-/** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
+/**
+ * Requires that enough standbys remain to acknowledge commits while this member restarts.
+ * @throws {ApiProblem} 409 `restart-would-stall`.
+ */
 function requireOthers(snapshot: ClusterSnapshot, member: Member): void {
   const why = whyStallWithout(snapshot, member);
   if (why === null) return;
@@ -246,7 +264,7 @@ function requireOthers(snapshot: ClusterSnapshot, member: Member): void {
   );
 }
 
-/** @throws {ApiProblem} 409 `condition-not-met`. */
+/** @throws {ApiProblem} 409 `condition-not-met` if a role is given and the member has the other role. */
 export function requireRole(
   snapshot: ClusterSnapshot,
   { id, name }: Member,

@@ -17,8 +17,8 @@ import {
 } from "./setup-documents.ts";
 
 /**
- * Forming and joining a cluster: on the member's own host over the Unix socket, and over the network with a join
- * token.
+ * The endpoints for forming and joining a cluster. Some are called on the member's own host over the Unix
+ * socket, and the others over the network by a member that wants to join.
  */
 export const setupRoutes = [
   action("POST /v1/form", {
@@ -129,7 +129,10 @@ export const setupRoutes = [
   }),
 ];
 
-/** Checked before the token is used: an older release could not read the log. */
+/**
+ * Returns the refusal for a joining member whose release could not read the Raft log. The release is checked
+ * before the join token is used up.
+ */
 function tooOldProblem(version: string): ApiProblem {
   return conflict(
     "release-too-old",

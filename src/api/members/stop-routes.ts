@@ -13,7 +13,7 @@ import { awaitStandbys } from "./await-standbys.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import { requireRole } from "./restart-routes.ts";
 
-/** Stopping PostgreSQL on one member, and starting it again (`roadmap/0017-upstreams.md`). */
+/** The endpoints that stop PostgreSQL on one member, and start it again (`roadmap/0017-upstreams.md`). */
 export const stopRoutes = [
   operation("POST /v1/members/:name/stop", {
     scope: "operator",
@@ -57,9 +57,10 @@ export const stopRoutes = [
 ];
 
 /**
- * Checks before anything starts: a primary needs a successor, and commits need enough standbys that stream now.
+ * Checks that the cluster can do without this member, before anything is stopped. A primary needs a
+ * successor, and commits need enough standbys that are streaming now.
  *
- * @throws {ApiProblem} 409
+ * @throws {ApiProblem} 409 if the member cannot be stopped.
  */
 async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   const { name, id, kind, stopped } = member;
@@ -80,7 +81,10 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   );
 }
 
-/** Null: commits go on without this member. */
+/**
+ * Returns the number `k` of synchronous standbys that commits need, if too few would remain without this
+ * member. Returns null if commits can go on, or if no primary is seen.
+ */
 function lackWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
   const { state } = snapshot;
   const [reign, primary] = [state.reign, seenPrimary(snapshot)];
@@ -88,6 +92,6 @@ function lackWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: num
   const { primaryId, cohort } = reign;
   if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
   const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
-  // One of them becomes primary.
+  // If the primary is stopped, one of the remaining standbys becomes primary, and is then no standby.
   return left.length - (primaryId === id ? 1 : 0) >= cohort.k ? null : { k: cohort.k };
 }

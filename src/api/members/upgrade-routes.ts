@@ -24,7 +24,10 @@ const UpgradeSchema = t.Object(
 );
 export type UpgradeDocument = Static<typeof UpgradeSchema>;
 
-/** Shows an upgrade, and finishes it. After that no downgrade is possible. */
+/**
+ * The endpoints that show an upgrade of guacamole, and finish it. After it is finished, no downgrade is
+ * possible.
+ */
 export const upgradeRoutes = [
   read("GET /v1/upgrade", {
     scope: "viewer",
@@ -58,7 +61,10 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
   };
 }
 
-/** @throws {ApiProblem} 409 `upgrade-not-pending` */
+/**
+ * Returns the upgrade that can be finished now.
+ * @throws {ApiProblem} 409 `upgrade-not-pending` if there is none.
+ */
 function requirePending(snapshot: ClusterSnapshot): PendingUpgrade {
   const upgrade = upgradeOf(snapshot);
   if (upgrade !== null) return upgrade;

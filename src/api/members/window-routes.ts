@@ -6,7 +6,7 @@ import { describeWindow } from "./describe-window.ts";
 import { describeMaintenance, maintenanceFrom } from "./maintenance-section.ts";
 import { type WindowChange, WindowChangeSchema, WindowSchema } from "./window-documents.ts";
 
-/** The maintenance window (`roadmap/0011-planned-restarts.md`). */
+/** The endpoints that show, set and remove the maintenance window (`roadmap/0011-planned-restarts.md`). */
 export const windowRoutes = [
   read("GET /v1/maintenance-window", {
     scope: "viewer",
@@ -43,7 +43,10 @@ function show({ state, ports }: ClusterCall) {
   return describeWindow(state, ports.clock.wallMs());
 }
 
-/** @throws {ApiProblem} 422 */
+/**
+ * Returns the maintenance window with the request's fields applied.
+ * @throws {ApiProblem} 422 if the result is incomplete or invalid.
+ */
 function changed(present: MaintenanceSpec | undefined, change: WindowChange): MaintenanceSpec {
   const wanted = { restartPending: true, ...(present && describeMaintenance(present)), ...change };
   const { schedule, duration } = wanted;

@@ -6,7 +6,7 @@ import { closed } from "../http/schema.ts";
 
 const SubjectSchema = t.Union(SUBJECTS.map((subject) => t.Literal(subject)));
 
-/** Ends the warnings that wait for a person. */
+/** The route that clears warnings which remain until a person confirms that their cause is intended. */
 export const confirmationRoutes = [
   command("POST /v1/confirmations", {
     scope: "admin",
@@ -25,7 +25,8 @@ export const confirmationRoutes = [
       ),
     },
     change({ state, body }) {
-      // Below feature level 7 nothing is recorded, and nothing may be written. From there on the log decides: this member may be behind.
+      // Below feature level 7 no such warning is recorded, and the command must not be written. From level 7
+      // on the command is always proposed, because this member's copy of the state may be behind.
       return state.featureLevel < 7 ? null : { kind: "confirm", subjects: body.subjects };
     },
     show: ({ state }) => ({ unconfirmed: SUBJECTS.filter((subject) => isUnconfirmed(state, subject)) }),

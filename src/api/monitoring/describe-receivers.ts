@@ -1,7 +1,10 @@
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** One warning for each receiver of notifications that has long been failing, however many hosts try it. */
+/**
+ * Returns one warning for each receiver of notifications that has been failing for a long time, however many
+ * hosts send to it.
+ */
 export function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
   const failing = snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id))

@@ -1,4 +1,4 @@
-/** The warnings that stay until somebody confirms them. */
+/** Describes the warnings that remain until somebody runs `guacamole confirm`. */
 import type { Unconfirmed } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { describeEnded } from "../backup/describe-protections.ts";
@@ -16,9 +16,10 @@ export function describeUnconfirmed(state: ClusterState): Warning[] {
   });
 }
 
-/** Null: its cause is gone, or it is described elsewhere. */
+/** Returns null if the warning's cause is gone, or if another file describes the warning. */
 function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): Warning | null {
-  // `describe-deallocate.ts`, `describe-left-slots.ts` and `describe-site.ts` need the members' statuses, too.
+  // These warnings also need the members' statuses, so `describe-deallocate.ts`, `describe-left-slots.ts` and
+  // `describe-site.ts` describe them.
   if (subject === "lost-commits" || subject === "left-slots" || subject === "unlinked-site") return null;
   if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);
   if (subject === "recovered-retention") return describePausedRetention(state);

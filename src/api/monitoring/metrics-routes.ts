@@ -7,7 +7,7 @@ import { renderMetrics } from "./metrics.ts";
 import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
 import { remediesPage } from "./remedies-page.ts";
 
-/** What Prometheus reads, and the page that its alerts link to. */
+/** The metrics endpoints that Prometheus scrapes, and the page of remedies that its alerts link to. */
 export const metricsRoutes = [
   plain("GET /metrics", {
     scope: "health",
@@ -15,7 +15,7 @@ export const metricsRoutes = [
     summary: "Metrics for Prometheus",
     produces: "text/plain",
     handle: async ({ ports, caller }) => {
-      // A support bundle reads them through the socket.
+      // A request on the Unix socket is not a scrape: a support bundle reads the metrics that way.
       if (caller.by !== "local") ports.onScrape?.();
       const host = await ports.measureHost();
       const snapshot = tryReadSnapshot(ports);

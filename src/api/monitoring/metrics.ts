@@ -1,4 +1,7 @@
-/** Every metric under guacamole's own name. `/metrics` and the manual's table are made from this list. */
+/**
+ * Defines all `guacamole_*` metrics. Both `/metrics` and the manual's table of metrics are generated from
+ * this list.
+ */
 
 import type { Member } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
@@ -27,7 +30,10 @@ import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
 
 interface Measured extends ClusterSnapshot {
   readonly host: HostMeasures;
-  /** This host's. Absent or null: it has none, or that does not say. */
+  /**
+   * The report of this host's pooler. Absent or null if the host has no pooler, or no report could be
+   * obtained.
+   */
   readonly pooler?: PoolerReport | null;
 }
 
@@ -35,7 +41,7 @@ interface Seen extends Measured {
   readonly ports: ApiPorts;
 }
 
-/** Null or undefined: not known. The sample is then left out, and never shown as 0. */
+/** A sample's value. Null or undefined means unknown: the sample is then omitted, and never shown as 0. */
 type Value = number | boolean | null | undefined;
 type Row = readonly [...labels: string[], value: Value];
 
@@ -68,7 +74,10 @@ const perMember = (name: string, labels: readonly string[], help: string, rows: 
 const ofMember = (name: string, help: string, value: OfMember<Value>): Metric =>
   perMember(name, [], help, (...given) => [[value(...given)]]);
 
-/** The last report of a member that does not answer is no measurement. */
+/**
+ * Defines a per-member metric that is omitted for an unreachable member, because its last status is not a
+ * current measurement.
+ */
 const ofHeard = (name: string, help: string, value: (seen: Seen, status: MemberStatus) => Value): Metric =>
   ofMember(name, help, (seen, { id }, status) =>
     status === null || isUnreachable(seen, id) ? null : value(seen, status),
@@ -360,7 +369,10 @@ const OF_CLUSTER: readonly Metric[] = [
 
 export const METRICS: readonly Family[] = [BUILD_INFO, FORMED, ...OF_CLUSTER];
 
-/** @param seen null: this member belongs to no cluster yet. */
+/**
+ * Renders all metrics in Prometheus' text format. The snapshot is null if this member belongs to no cluster
+ * yet, and then only the build and `guacamole_formed` are reported.
+ */
 export function renderMetrics(ports: ApiPorts, seen: Measured | null): string {
   const families = [
     renderFamily(BUILD_INFO, [{ labels: [ports.name, ports.version], value: 1 }]),
@@ -373,6 +385,7 @@ export function renderMetrics(ports: ApiPorts, seen: Measured | null): string {
   );
 }
 
+/** Returns the row as a sample, or no sample if its value is unknown. */
 function known(row: Row): readonly Sample[] {
   const value = row.at(-1);
   return value == null ? [] : [{ labels: row.slice(0, -1).map(String), value: Number(value) }];

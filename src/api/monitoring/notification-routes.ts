@@ -42,7 +42,8 @@ export const notificationRoutes = [
       const { state } = snapshot;
       const tryFrom = async ({ id, name: member }: Member) => {
         const status = heardStatus(snapshot, id);
-        // Members of earlier releases have none, and do not know the call.
+        // A member without `receivers` in its status has none to test. Members of earlier releases never have
+        // any, and do not know this call.
         if (status !== null && status.receivers === undefined) return [];
         const asked = await ports.ask(id, TEST_RECEIVERS, null);
         if (!asked.ok)

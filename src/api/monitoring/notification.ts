@@ -1,4 +1,4 @@
-/** An event as a receiver gets it, and which events it gets. */
+/** Selects the events that receivers of notifications get, and converts an event to a notification. */
 
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { EventName } from "../../cluster/history/event-fields.ts";
@@ -15,12 +15,18 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
 
 export interface Choice {
-  /** Names of events; `*` at the end stands for any rest. Empty: those that a person wants to hear of. */
+  /**
+   * The names of the events to send. A trailing `*` matches any suffix. If the list is empty, the warnings
+   * and the events in `NOTABLE` are sent.
+   */
   readonly events: readonly string[];
   readonly minSeverity: Severity;
 }
 
-/** The events that are sent by default, besides warnings. Any other has the severity `info`. */
+/**
+ * The events that are sent by default besides warnings, with their severities. Other events have the severity
+ * `info`, with the exceptions in `severityOf`.
+ */
 const NOTABLE: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
   ["primary.fenced", "critical"],
   ["primary.promoted", "info"],
@@ -39,12 +45,15 @@ const NOTABLE: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
   ["break-glass.left-behind", "critical"],
 ]);
 
-/** Whether a pattern of `Choice` stands for this name. */
+/** Checks whether a pattern from `Choice.events` matches an event's name. */
 export function matchesName(pattern: string, name: string): boolean {
   return pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
 }
 
-/** The audit trail is for those who may read it, and is never sent. */
+/**
+ * Checks whether the event is to be sent. Entries of the audit trail are never sent, because reading them
+ * needs a permission.
+ */
 export function isChosen({ events, minSeverity }: Choice, event: ClusterEvent): boolean {
   const { name, audit } = event;
   const isNamed =
@@ -56,7 +65,11 @@ export function isChosen({ events, minSeverity }: Choice, event: ClusterEvent): 
   );
 }
 
-/** @param event one of the log, or one that a member makes up itself, with its own `message`. */
+/**
+ * Converts an event to a notification.
+ * @param event an event from the cluster's history, or one that a member creates locally with its own
+ * `message`.
+ */
 export function notificationOf(
   id: string,
   { state, selfId }: Pick<ClusterSnapshot, "state" | "selfId">,
@@ -82,13 +95,19 @@ function isWarning({ name }: ClusterEvent): boolean {
   return name.startsWith("warning.");
 }
 
-/** Null also for a code that only a newer release knows. */
+/**
+ * Returns the code of a warning event. Returns null for other events, and for a code that only a newer
+ * release knows.
+ */
 function codeOf(event: ClusterEvent): WarningCode | null {
   const code = String(event.fields["code"]);
   return isWarning(event) && Object.hasOwn(WARNINGS, code) ? (code as WarningCode) : null;
 }
 
-/** The end of a warning has the severity of its beginning, so that whoever gets one gets both. */
+/**
+ * The event that clears a warning has the same severity as the one that started it, so that a receiver gets
+ * both or neither.
+ */
 function severityOf(event: ClusterEvent): Severity {
   const { name, fields } = event;
   const code = codeOf(event);

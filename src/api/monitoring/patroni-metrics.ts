@@ -1,14 +1,14 @@
-/** The metrics that dashboards and alerts for Patroni use, with Patroni's names. */
+/** Renders metrics under Patroni's names, for dashboards and alerts that were written for Patroni. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeForMonitoring, PATRONI_VERSION } from "../status/compatible-reads.ts";
 import { renderFamily } from "./prometheus-text.ts";
 
-/** The path on the API's port. No token is needed. */
+/** The path of these metrics on the API's port. It needs no token. */
 export const PATRONI_METRICS_PATH = "/metrics/patroni";
 
 type Figure = readonly [name: string, type: "gauge" | "counter", help: string, value: number];
 
-/** Prometheus text. As in Patroni, unknown numbers are 0. */
+/** Renders the metrics in Prometheus' text format. As in Patroni, an unknown number is reported as 0. */
 export function renderPatroniMetrics(
   snapshot: ClusterSnapshot | null,
   name: string,
@@ -110,7 +110,7 @@ export function renderPatroniMetrics(
     .join("");
 }
 
-/** 4.1.0 is 40100. */
+/** Returns the emulated Patroni version as one number: 4.1.0 becomes 40100. */
 function semver(): number {
   return PATRONI_VERSION.split(".").reduce((sum, part) => sum * 100 + Number(part), 0);
 }

@@ -15,7 +15,7 @@ const ProductionSchema = t.Object({
   ),
 });
 
-/** What `guacamole doctor` asks of a running cluster. */
+/** The route from which `guacamole doctor` learns what a running cluster still lacks for production. */
 export const productionRoutes = [
   read("GET /v1/production", {
     scope: "viewer",

@@ -1,20 +1,23 @@
-/** Prometheus' exposition format 0.0.4. */
+/** Renders metrics in Prometheus' text exposition format, version 0.0.4. */
 
 export interface Family {
   readonly name: string;
   readonly type: "gauge" | "counter";
   readonly help: string;
-  /** Their names. */
+  /** The names of the labels. */
   readonly labels: readonly string[];
 }
 
 export interface Sample {
-  /** Their values, in the family's order. */
+  /** The values of the labels, in the order of the family's label names. */
   readonly labels: readonly string[];
   readonly value: number;
 }
 
-/** Empty without samples. */
+/**
+ * Renders one metric family with its `HELP` and `TYPE` lines. Returns an empty string if there are no
+ * samples.
+ */
 export function renderFamily({ name, type, help, labels }: Family, samples: readonly Sample[]): string {
   if (samples.length === 0) return "";
   const lines = samples.map((sample) => {

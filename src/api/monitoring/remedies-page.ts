@@ -1,7 +1,10 @@
 import { TROUBLES } from "../../cluster/monitoring/warning-codes.ts";
 import { page } from "../http/page.ts";
 
-/** The same for every cluster, so it needs no token. */
+/**
+ * Returns the HTML page that explains each warning and alert, with its remedy. The page is the same for every
+ * cluster, so it needs no token.
+ */
 export function remediesPage(): Response {
   const sections = Object.entries(TROUBLES)
     .toSorted(([one], [other]) => one.localeCompare(other))

@@ -23,7 +23,7 @@ const MemberFilesSchema = t.Object({
   }),
 });
 
-/** What `guacamole support-bundle` puts into its archive. */
+/** The route that provides the files for the archive of `guacamole support-bundle`. */
 export const supportRoutes = [
   plain("GET /v1/support-files", {
     scope: "admin",
@@ -38,7 +38,7 @@ export const supportRoutes = [
   }),
 ];
 
-/** One file after the other, so that heartbeats pass between them. */
+/** Fetches a member's files one at a time, so that heartbeats can use the connection between two files. */
 async function collect(ports: ApiPorts, { id, name: member }: Member): Promise<MemberFiles> {
   const files: SupportFile[] = [];
   for (const name of SUPPORT_FILES) {

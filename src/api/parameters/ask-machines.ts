@@ -1,4 +1,4 @@
-/** Asks the members for their hardware, which suggested parameters are sized for. */
+/** Asks the members for their hardware, from which the suggested parameters are computed. */
 import type { Member } from "../../cluster/member.ts";
 import { DESCRIBE_MACHINE } from "../../cluster/parameters/calls.ts";
 import { shareOf, weakestOf } from "../../cluster/parameters/suggest-parameters.ts";
@@ -8,9 +8,11 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 
 /**
- * `weakest` is the smallest share of a host that a member has.
+ * Returns the members' hardware. `weakest` has the smallest share of a host that any of the members gets, and
+ * `unseen` lists the members that did not answer.
  *
- * @param only the member that is meant. The others are asked too, since they may run on its host.
+ * @param only restricts the result to this member. The other members are still asked, because they may share
+ * its host.
  * @throws {ApiProblem} 503 if no member reports its hardware.
  */
 export async function askMachines(ports: ApiPorts, state: ClusterState, only: Member | null = null) {

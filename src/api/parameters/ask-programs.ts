@@ -1,4 +1,4 @@
-/** What parameters accept, in a cluster that has no server yet to say it. */
+/** Finds out which values parameters accept, in a cluster that has no running PostgreSQL yet. */
 import { err, ok, type Result } from "../../base/result.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { isCustom } from "../../cluster/parameters/check-parameters.ts";
@@ -8,8 +8,9 @@ import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
 /**
- * Asks the programs of one host, on data that is thrown away: that costs an `initdb`, and all hosts need the same major. The answer has
- * the kinds of PostgreSQL's own parameters among `names`, and no values.
+ * Asks the PostgreSQL binaries of one host, which start a temporary server on throwaway data. One host is
+ * enough, because all hosts need the same major version, and each query costs an `initdb`. The answer has the
+ * definitions of PostgreSQL's built-in parameters among `names`, and no values.
  */
 export async function askPrograms(
   ports: ApiPorts,

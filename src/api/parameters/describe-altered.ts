@@ -1,4 +1,7 @@
-/** ALTER SYSTEM writes a file that WAL does not carry, so a change of the primary changes its values. */
+/**
+ * Warns of ALTER SYSTEM values that differ between members. `postgresql.auto.conf` is not replicated through
+ * WAL, so a failover or switchover changes these values.
+ */
 import { isCustom } from "../../cluster/parameters/check-parameters.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -6,10 +9,16 @@ import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 
 const NAMES_TOLD = 5;
-/** A number or a word. Status goes into support bundles and tickets, so no other text is quoted. */
+/**
+ * Matches a single number or word. No other value is quoted in the advice, because the cluster status is
+ * copied into support bundles and tickets.
+ */
 const PLAIN = /^[\w.+-]{1,40}$/;
 
-/** Of the parameters that ALTER SYSTEM has not set alike on all members. A clone has the values of its source. */
+/**
+ * Returns advice about the parameters that ALTER SYSTEM has not set to the same value on all members. A
+ * cloned member has the values of the server that it was cloned from.
+ */
 export function adviceOnAltered(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const primaryId = snapshot.state.reign?.primaryId;
   const members = stayingDataMembers(snapshot.state)

@@ -1,4 +1,4 @@
-/** Configured and active values of PostgreSQL's parameters. */
+/** Builds the API document with the configured and the active values of PostgreSQL's parameters. */
 import type { MemberId } from "../../base/ids.ts";
 import { mapValues, own } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
@@ -27,16 +27,22 @@ import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];
+/** Each member's answer to a request for its server's settings, or the reason why it did not answer. */
 export type Answers = ReadonlyMap<MemberId, Result<ServerSettings, string>>;
 
 export interface ParametersView {
   readonly state: ClusterState;
   readonly answers: Answers;
-  /** Only these; null: those that are configured or differ from PostgreSQL's defaults. */
+  /**
+   * The parameters to describe. If null, the document has the configured parameters and all that the servers
+   * have reported.
+   */
   readonly names: readonly string[] | null;
   readonly notices: readonly string[];
   readonly unapplied?: ParametersDocument["unapplied"];
-  /** Which values the caller may not see. Null: it sees even passwords. */
+  /**
+   * Decides which values are masked for the caller. Null if the caller may see everything, even passwords.
+   */
   readonly hides: Hides | null;
 }
 
@@ -98,7 +104,10 @@ export function describeParameters(view: ParametersView): ParametersDocument {
   };
 }
 
-/** Members that have not reported the present settings as applied. */
+/**
+ * Lists the members whose status shows that they have not applied the current spec generation, each with its
+ * reason.
+ */
 export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
   return stayingDataMembers(snapshot.state).flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
@@ -109,7 +118,10 @@ export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument
   });
 }
 
-/** A member of an older release tells only of those that are in effect. */
+/**
+ * Returns the values that ALTER SYSTEM has set on a server. A member of an older release reports only the
+ * values that are in effect.
+ */
 function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
   return (
     altered ??
@@ -119,7 +131,7 @@ function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSet
   );
 }
 
-/** The value, or a mask if the caller may not see it. */
+/** Returns the value, or a mask if the caller may not see it. */
 function shown(name: string, value: string | null, hides: Hides | null): string | null {
   return value === null || hides === null ? value : maskedSetting(name, value, hides);
 }
@@ -128,7 +140,9 @@ export function roleIn({ reign }: ClusterState, id: MemberId): ParameterRole {
   return reign?.primaryId === id ? "primary" : "standby";
 }
 
-/** With the members' names instead of their ids, and each value as `show` gives it. */
+/**
+ * Returns the layers with the members' names instead of their ids, and with each value passed through `show`.
+ */
 export function describeLayers(
   state: ClusterState,
   { cluster, primary, standby, members = {} }: ParameterLayers,
@@ -164,13 +178,18 @@ function describeKind(
     description: setting?.description ?? "",
     unit: setting?.unit ?? null,
     allowed: setting === null ? "" : rangeOf(setting),
-    // A reload keeps the value of an unknown name for the application or library that will read it.
+    // A parameter that no server knows takes effect at a reload, which stores the value for the application
+    // or library that will read it. While a change of the preloaded libraries is pending, it needs the
+    // restart.
     takesEffect: setting === null ? (awaitsLibraries ? "restart" : "reload") : takesEffect(setting),
     needs: ownerOf(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
   };
 }
 
-/** The catalogs are the same on every member. */
+/**
+ * Describes the overrides of ALTER ROLE and ALTER DATABASE. One server's answer is enough, because the
+ * catalogs are the same on every member.
+ */
 function describeOverrides(
   name: string,
   { count, first }: ParameterOverrides = { count: 0, first: [] },
@@ -187,7 +206,10 @@ function takesEffect({ context }: ServerSetting): ParameterDocument["takesEffect
 
 type MemberParameter = ParameterDocument["members"][number];
 
-/** @param altered the value of ALTER SYSTEM, which is the one that a restart brings. */
+/**
+ * Describes a parameter's configured and active value on one member.
+ * @param altered the value in `postgresql.auto.conf`, which would take effect at a restart.
+ */
 function describeValue(
   desired: DesiredParameter | null,
   setting: ServerSetting | null,
@@ -217,14 +239,14 @@ function meansSame(one: string, other: string, setting: ServerSetting): boolean 
 
 function sourceOf({ source, sourceFile }: ServerSetting, wanted: DesiredParameter | null): string {
   if (source === "command line") return "command-line";
-  // The session that asked has its own value here, which hides where the server's value comes from.
+  // The querying session has set this parameter itself, which hides the source of the server's value.
   if (source === "session") return wanted?.from ?? "unknown";
   if (source !== "configuration file") return source;
   const file = sourceOfFile(sourceFile ?? "");
   return file === "guacamole" ? (wanted?.from ?? file) : file;
 }
 
-/** Who writes a configuration file. */
+/** Classifies a configuration file by who writes it: ALTER SYSTEM, guacamole, or the user. */
 export function sourceOfFile(path: string): "alter-system" | "guacamole" | "base-file" {
   if (path.endsWith("/postgresql.auto.conf")) return "alter-system";
   return /\.guacamole\/(?:postgresql|wal-buffers)\.conf$/.test(path) ? "guacamole" : "base-file";

@@ -1,4 +1,7 @@
-/** What `admin` sees beyond the rule of `hiddenIn`. */
+/**
+ * Decides which parameter values are masked for a caller. `admin` sees more than the general rule of
+ * `hiddenIn` allows.
+ */
 import { seemsToHoldKey } from "../../cluster/parameters/judge-commands.ts";
 import {
   type Hides,
@@ -12,13 +15,19 @@ import type { ClusterCall } from "../http/endpoint.ts";
 
 type Reader = Pick<ClusterCall, "caller" | "state">;
 
-/** For answers that a program may send back, as `config rollback` does. `admin` gets all but passwords. */
+/**
+ * Returns the hiding rule for answers that a program may send back, as `config rollback` does. `admin` sees
+ * everything except passwords.
+ */
 export function hiddenFrom({ caller, state }: Reader, asExport?: string): Hides {
   if (asExport === "true") return hiddenInExport({ caller, state });
   return mayDo(caller.scopes, "admin") ? isSecretParameter : hiddenIn(state);
 }
 
-/** For exports and the history, which people keep and pass on. `admin` gets the commands that seem to hold no key, and no secret. */
+/**
+ * Returns the hiding rule for exports and the spec history, which people store and pass on. `admin` sees the
+ * commands and connection strings that do not appear to contain a key, but no secrets.
+ */
 export function hiddenInExport({ caller, state }: Reader): Hides {
   if (!mayDo(caller.scopes, "admin")) return hiddenIn(state);
   return (name, value) => isSecretIn(state, name) || (isCarrier(name) && seemsToHoldKey(String(value)));

@@ -1,9 +1,10 @@
+/** The API schemas for PostgreSQL's parameters. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, orNull } from "../http/schema.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
 
-/** Schemas of PostgreSQL's parameters. */
+/** The changes to one layer of parameters. */
 
 const ChangesSchema = t.Record(
   t.String(),

@@ -19,7 +19,7 @@ import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } fro
 import { parseChange, parseNames } from "./requested-parameters.ts";
 import { askAll, validateParameters } from "./validate-parameters.ts";
 
-/** PostgreSQL's parameters: configured and active values (`roadmap/0004-postgres-configuration.md`). */
+/** The routes that show and change PostgreSQL's parameters (`roadmap/0004-postgres-configuration.md`). */
 export const parameterRoutes = [
   read("GET /v1/parameters", {
     scope: "viewer",
@@ -63,7 +63,9 @@ export const parameterRoutes = [
       const present = state.spec.postgres;
       const postgres = postgresWithoutDefaults(after, body.drift ?? present?.drift);
       const [configured, kept] = [namesOf(present?.parameters ?? {}), namesOf(after)];
-      // An owned name is no slip: a value that guacamole sets anyway counts as a removal, and has its own notice.
+      // Removing a parameter that is not configured may be a typo, and gets a notice. Parameters that
+      // guacamole manages are exempt: setting one to the value that guacamole uses anyway counts as a
+      // removal, and has its own notice.
       const unset = namesOf(requested)
         .filter((name) => !configured.includes(name) && !kept.includes(name) && ownerOf(name) === null)
         .map((name) => `${name} is not configured, so it is not removed.${didYouMean(name, configured)}`);
@@ -80,9 +82,9 @@ export const parameterRoutes = [
 ];
 
 interface Shown {
-  /** The parameters that the request names. Null: none. */
+  /** The parameters that the request names, or null if it names none. */
   readonly names: readonly string[] | null;
-  /** Those that the servers are asked for. Null: all. */
+  /** The parameters to request from the servers, or null for all parameters. */
   readonly asked: readonly string[] | null;
   readonly notices: readonly string[];
 }
@@ -106,12 +108,16 @@ async function showParameters(
   };
 }
 
-/** Null: the caller is `admin`, and sees everything. `operator` sees the commands and connection strings that it can set. */
+/**
+ * Returns the rule for masking values, or null for `admin`, who sees everything. `operator` sees the commands
+ * and connection strings that it may set.
+ */
 function hiddenParameters({ scopes }: Caller, state: ClusterState): Hides | null {
   if (mayDo(scopes, "admin")) return null;
   if (!mayDo(scopes, "operator")) return hiddenIn(state);
   const [hides, layers] = [hiddenIn(state), state.spec.postgres?.parameters ?? {}];
-  // Some of PostgreSQL's own parameters, such as `enable_parallel_hash`, only sound secret.
+  // Some of PostgreSQL's built-in parameters, such as `enable_parallel_hash`, have names that only look like
+  // those of secrets.
   const isSecret = (name: string) =>
     isSecretIn(state, name) && (name.includes(".") || !isSecretParameter(name));
   return (name) => isSecret(name) || (hides(name) && (needsAdmin(layers, name) || ownerOf(name) !== null));

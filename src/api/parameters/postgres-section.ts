@@ -1,4 +1,4 @@
-/** The spec's section `postgres`: PostgreSQL's parameters. */
+/** Declares the spec's section `postgres`, which has PostgreSQL's parameters. */
 import { t } from "elysia";
 import { mapValues, own } from "../../base/records.ts";
 import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
@@ -14,7 +14,10 @@ import { DriftSchema } from "./parameter-documents.ts";
 import { parseChange } from "./requested-parameters.ts";
 import { validateParameters } from "./validate-parameters.ts";
 
-/** More than twice as many as PostgreSQL has. Each one that differs is checked by every server. */
+/**
+ * The maximum number of parameters in one layer, which is more than twice as many as PostgreSQL has. Every
+ * server checks each changed parameter.
+ */
 const LAYER_PARAMETERS_MAX = 1_000;
 
 const values = (description: string) =>
@@ -68,7 +71,7 @@ export const postgres = section("postgres", {
     const { ports, snapshot, state, caller, declaresSettings } = call;
     const ids = state.members.map(({ id }) => id);
     const stored = state.spec.postgres?.parameters ?? {};
-    // Parameters of removed members do not count as a difference.
+    // Leftover parameters of removed members are dropped first, so that they do not count as a difference.
     const present = changedLayers(stored, {}, ids);
     const wanted = changedLayers(parameters, {}, ids);
     if (isSameParameters(present, wanted)) return { stored: postgresWithoutDefaults(stored, drift) };
@@ -78,7 +81,11 @@ export const postgres = section("postgres", {
   },
 });
 
-/** The sent spec with the present archiving. @throws {ApiProblem} 422 if the two together would stop it. */
+/**
+ * Returns the sent spec, with the current archiving parameters added where it does not set them.
+ * @throws {ApiProblem} 422 if a server would then have both `archive_command` and `archive_library`, which
+ * stops archiving.
+ */
 export function keepingArchive({ spec, members }: ClusterState, sent: ClusterSpec): ClusterSpec {
   const target = withSections(sent, { postgres: withArchiveKept(spec.postgres, sent.postgres) });
   const ids = members.map(({ id }) => id);

@@ -1,3 +1,4 @@
+/** Parses the parameter names and changes in a request. */
 import { isSetAnyway } from "../../cluster/parameters/parameter-rules.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
@@ -10,7 +11,10 @@ import { conflict, invalidInput } from "../http/problem.ts";
 import { namedMember } from "../http/read-snapshot.ts";
 import type { ParametersChange } from "./parameter-documents.ts";
 
-/** Names in lower case. @throws {ApiProblem} 422 */
+/**
+ * Parses a comma-separated list of parameter names, and returns them in lower case.
+ * @throws {ApiProblem} 422 for an invalid name.
+ */
 export function parseNames(text: string): readonly string[] {
   return text.split(",").map((each) => requireName(each));
 }
@@ -23,7 +27,10 @@ function requireName(text: string): string {
   );
 }
 
-/** @throws {ApiProblem} 422 for an invalid name, 409 for an unknown member or a witness. */
+/**
+ * Converts a request body into a change of the layers, with member ids instead of names.
+ * @throws {ApiProblem} 422 for an invalid parameter name, 409 for an unknown member or a witness.
+ */
 export function parseChange(state: ClusterState, body: ParametersChange): ParameterLayersChange {
   const { cluster, primary, standby, members } = body;
   const byId = Object.entries(members ?? {}).map(([name, changes]) => {
@@ -39,7 +46,10 @@ export function parseChange(state: ClusterState, body: ParametersChange): Parame
   };
 }
 
-/** A value that guacamole sets anyway is not stored: a member of an earlier release would refuse a spec that brings it. */
+/**
+ * Parses the changes to one layer. A value that guacamole sets anyway becomes a removal and is not stored,
+ * because a member of an earlier release would refuse a spec that contains it.
+ */
 function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): ParameterChanges {
   return Object.fromEntries(
     Object.entries(changes).map(([written, value]) => {

@@ -59,7 +59,7 @@ const SuggestionsSchema = t.Object(
 );
 export type SuggestionsDocument = Static<typeof SuggestionsSchema>;
 
-/** Suggests starting values for parameters, by the members' hardware. Changes nothing. */
+/** The route that suggests initial parameter values for the members' hardware. It changes nothing. */
 export const suggestRoutes = [
   read("GET /v1/parameters/suggest", {
     scope: "viewer",
@@ -78,7 +78,8 @@ export const suggestRoutes = [
       const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
       const { weakest, machines, unseen } = await askMachines(ports, snapshot.state, one);
       const [asked] = one === null ? primaryOf(snapshot) : [one];
-      // Standbys depend on these limits, so they must be the same on all members.
+      // The limits that standbys share with the primary must be equal on all members, so they are not
+      // suggested for a single member.
       const suggested = suggestParameters(weakest, kind, connections).filter(
         ({ name }) => one === null || !isStandbyLimit(name),
       );
@@ -98,11 +99,13 @@ export const suggestRoutes = [
   }),
 ];
 
+/** Returns the primary, or the standby leader in a standby cluster, as a list of at most one member. */
 function primaryOf(snapshot: ClusterSnapshot): readonly Member[] {
   const firstId = snapshot.state.following?.headId ?? requireReign(snapshot, "to compare with").primaryId;
   return snapshot.state.members.filter(({ id }) => id === firstId);
 }
 
+/** Describes a suggestion together with the member's configured and active value. */
 function beside(
   { state }: ClusterSnapshot,
   member: Member | null,

@@ -1,4 +1,12 @@
-/** Checks a change of parameters with the servers that it is for, before it is proposed. */
+/**
+ * Validates a change of parameters before it is proposed to Raft, so that the spec gets no value with which
+ * PostgreSQL would not start.
+ *
+ * The checks run in this order: the caller's scope and the parameter names, each server's `pg_settings`, a
+ * test start on each server, and the libraries that define extension parameters. The primary must answer for
+ * a change of the cluster or of a role, and a member must answer for a change of its own layer. Other members
+ * that do not answer only cause a notice.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { didYouMean } from "../../base/nearest.ts";
@@ -41,11 +49,11 @@ import { askPrograms } from "./ask-programs.ts";
 import { type Answers, roleIn } from "./describe-parameters.ts";
 
 /**
- * Checks a change of parameters: the servers are asked, and try to start with it in a scratch directory. Changes
- * nothing.
+ * Validates a change of parameters on the servers, which also test it with a start in a scratch directory.
+ * Nothing is changed.
  *
- * @param declares a parameter of an unknown library is a setting of an application, and no typing error. That is also
- *   true for those that are configured already.
+ * @param declares accepts a parameter of an unknown library as an application's custom setting, instead of
+ * refusing it as a typo. Parameters that are already configured are always accepted in this way.
  * @throws {ApiProblem} 403, 409, 422 or 503 with the reason.
  */
 export async function validateParameters(
@@ -60,7 +68,7 @@ export async function validateParameters(
   refuseUnlessAllowed(caller, state.spec.postgres?.parameters ?? {}, change);
   await refuseIssues(ports, snapshot, checkNames(change));
   refuseFormerArchive(state, change);
-  // A change of `drift` alone needs no PostgreSQL.
+  // A change of only the `drift` policy names no parameter, so it needs no PostgreSQL.
   const isBeforeStart = state.reign === null && state.following == null && namesOf(change).length > 0;
   if (isBeforeStart) refuseDuringFirstStart(snapshot);
   const ids = state.members.map(({ id }) => id);
@@ -79,7 +87,8 @@ export async function validateParameters(
     checkAgainstServers(change, after, servers, isOwn, (name) => !isCustom(name)),
   );
   refuseTooFewPrepared(change, after, servers);
-  // One server asks its libraries, and each tries whether it has them.
+  // Every server tests the configuration, which shows whether it has the libraries. Only the required servers
+  // also query the libraries for their parameters.
   const { tried, untried } = await tryEverywhere(ports, state, after, setsValues ? servers : [], (server) =>
     needed.includes(server.memberId) ? namesForLibraries(change, after, server, isOwn) : [],
   );
@@ -108,7 +117,7 @@ function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange)
   return layers.flatMap((layer) => Object.entries(layer ?? {}));
 }
 
-/** Refuses values that were masked in an answer and sent back. @throws {ApiProblem} 422 */
+/** Refuses a value that was masked in an API answer and then sent back. @throws {ApiProblem} 422 */
 function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
   const hidden = valuesIn(change).find(([name, value]) =>
     value === MASK ? hiddenIn(state)(name) : hasMask(value ?? ""),
@@ -120,7 +129,10 @@ function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
   );
 }
 
-/** @throws {ApiProblem} 422 */
+/**
+ * Refuses a change that would mix the cluster's WAL with that of an archive from before a major upgrade.
+ * @throws {ApiProblem} 422
+ */
 function refuseFormerArchive(
   state: ClusterState,
   { cluster, primary, standby, members }: ParameterLayersChange,
@@ -137,7 +149,7 @@ function refuseFormerArchive(
   }
 }
 
-/** @throws {ApiProblem} 403 */
+/** Refuses a change that needs the scope `admin` if the caller lacks it. @throws {ApiProblem} 403 */
 function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: ParameterLayersChange): void {
   const guarded = [
     ...new Set(valuesIn(change).flatMap(([name, value]) => (needsAdmin(present, name, value) ? [name] : []))),
@@ -148,7 +160,7 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
   );
 }
 
-/** @throws {ApiProblem} 422 that lists all of them. */
+/** Refuses the change if there are any issues. @throws {ApiProblem} 422 that lists all issues. */
 async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: readonly ParameterIssue[]) {
   const [first] = issues;
   if (first === undefined) return;
@@ -158,7 +170,8 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
     code: first.code,
     detail: `${issues.map(({ message }) => message).join(" ")} Nothing was changed.`,
     errors: issues.map(({ name, message }) => ({ field: name, message })),
-    // The similar name stays out of the detail, by whose names the command line finds the line of a spec.
+    // The suggestion of a similar name goes into the hint and not into `detail`, because the CLI uses the
+    // names in `detail` to find the offending line of a spec file.
     hint:
       unknown === undefined
         ? `'guacamole config show ${first.name}' shows its active value and its type or range.`
@@ -166,7 +179,10 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
   });
 }
 
-/** A library's parameter is compared only with that library's, because PostgreSQL may have one of the same name. */
+/**
+ * Returns a hint with the most similar known name. A library's parameter is compared only with parameters of
+ * the same library, because PostgreSQL may have a built-in parameter of the same name.
+ */
 function hintOnUnknown(name: string, answers: Answers): string {
   const prefix = name.slice(0, name.indexOf(".") + 1);
   const known = [...answers.values()].flatMap((each) => (each.ok ? each.value.settings : []));
@@ -174,7 +190,11 @@ function hintOnUnknown(name: string, answers: Answers): string {
   return `${didYouMean(name, names)} 'guacamole config show --all' lists the parameters.`.trimStart();
 }
 
-/** The trial start knows only of prepared transactions that a checkpoint has seen. @throws {ApiProblem} 422 */
+/**
+ * Refuses a `max_prepared_transactions` below the number of prepared transactions. The test start cannot do
+ * this alone, because it sees only the transactions that a checkpoint has written to disk.
+ * @throws {ApiProblem} 422
+ */
 function refuseTooFewPrepared(
   change: ParameterLayersChange,
   after: ParameterLayers,
@@ -193,7 +213,12 @@ function refuseTooFewPrepared(
   }
 }
 
-/** A server that is just starting would miss the change, and need a restart. One that fails to start may need it. @throws {ApiProblem} 409 */
+/**
+ * Refuses a change while the first server is being initialized, because the starting server would miss the
+ * change and need a restart. A change is allowed if that server is stopped, since a failing start may need
+ * the change.
+ * @throws {ApiProblem} 409
+ */
 function refuseDuringFirstStart(snapshot: ClusterSnapshot): void {
   const { initialization } = snapshot.state;
   if (initialization === null || statusOf(snapshot, initialization.memberId)?.postgres.kind === "stopped")
@@ -205,7 +230,10 @@ function refuseDuringFirstStart(snapshot: ClusterSnapshot): void {
   );
 }
 
-/** The programs' answer stands for that of each member that can be reached. */
+/**
+ * Before the first start, reads the parameter definitions from the binaries of one host, and uses them as the
+ * answer of every reachable member.
+ */
 async function askBeforeStart(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -221,7 +249,7 @@ async function askBeforeStart(
   );
 }
 
-/** Asks the servers of all data members at the same time. */
+/** Reads the settings of all data members' servers concurrently. */
 export async function askAll(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -249,11 +277,12 @@ function serversThatAnswered(state: ClusterState, answers: Answers): readonly Se
 }
 
 /**
- * A change needs the answer of each server concerned: for the cluster the primary's (or the head's, and before the first start any one's),
- * for a member its own.
+ * Requires an answer from each server that must check the change. A change of a member's layer needs that
+ * member. A change of the cluster's or a role's layer needs the primary, the standby leader in a standby
+ * cluster, or any one member before the first start.
  *
- * @returns those members.
- * @throws {ApiProblem} 503
+ * @returns the ids of the required members.
+ * @throws {ApiProblem} 503 if a required member has not answered.
  */
 function requireServers(
   state: ClusterState,
@@ -302,11 +331,13 @@ function unaskedNotices(state: ClusterState, answers: Answers): readonly string[
 }
 
 /**
- * Lets each server try the new parameters, both as a standby, which is how it starts, and as a primary.
+ * Lets each server test the new parameters for both roles: as a standby, which is how every server starts,
+ * and as a primary.
  *
- * @param namesFor the names about which that member asks its libraries.
- * @returns the servers, once for each trial, and the members that could not try them.
- * @throws {ApiProblem} 422 with PostgreSQL's message.
+ * @param namesFor returns the parameters about which a server should query its libraries.
+ * @returns one entry in `tried` for each test, and in `untried` the members that could not run a test.
+ * @throws {ApiProblem} 422 with PostgreSQL's message if a server would not start, 503 if the primary could
+ * not run the test.
  */
 async function tryEverywhere(
   ports: ApiPorts,
@@ -347,7 +378,8 @@ async function tryEverywhere(
   const unknown = results.flatMap(({ memberId, member, result }) =>
     result.kind === "unknown" ? [{ memberId, member, why: result.why }] : [],
   );
-  // Before the first start any member may become the primary, and no earlier start has left parameters to fall back to.
+  // The primary's test is required. Before the first start every member's test is, because any member may
+  // become the primary, and there are no parameters of an earlier start to fall back to.
   const primary = unknown.find(
     ({ memberId }) => state.initialization === null || roleIn(state, memberId) === "primary",
   );

@@ -1,4 +1,4 @@
-/** Says in words whom a change of the spec puts out of the poolers, before it is made. */
+/** Describes which roles a change of the spec would lock out of the poolers, before the change is made. */
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Change } from "../../cluster/command.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
@@ -21,7 +21,9 @@ import type { ApiPorts } from "../http/ports.ts";
 
 const ROLES_NAMED_MAX = 5;
 
-/** A sentence or two for each role. Nobody is asked about a change that cannot put anybody out. */
+/**
+ * Returns a sentence or two for each affected role. No host is asked if the change cannot lock anybody out.
+ */
 export async function announcePutOut(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -81,14 +83,17 @@ export async function announcePutOut(
   ];
 }
 
-/** A role that is no longer declared stays as it is. */
+/**
+ * Checks whether a role's declaration changes in a way that may affect its logins. A role whose declaration
+ * is removed stays as it is.
+ */
 function isAboutLogin(before: RoleSpec | null, after: Omit<RoleSpec, "since"> | null): boolean {
   if (after === null) return false;
   const fieldsOf = ({ since, settings, databaseSettings, ...rest }: Partial<RoleSpec>) => rest;
   return !isSameJson(fieldsOf(before ?? {}), fieldsOf(after));
 }
 
-/** The part of a declaration that decides who has `CONNECT`. */
+/** Returns the part of a database's declaration that decides who has `CONNECT`. */
 function grantsOf(database: Omit<DatabaseSpec, "since"> | null): Pick<DatabaseSpec, "owner" | "privileges"> {
   const { owner, privileges } = database ?? {};
   return { ...(owner === undefined ? {} : { owner }), ...(privileges === undefined ? {} : { privileges }) };

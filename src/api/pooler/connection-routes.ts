@@ -1,4 +1,7 @@
-/** Ends connections on all hosts. Nothing is stored, so these work without a majority, and a host that does not answer is not asked later. */
+/**
+ * The endpoints that close connections on all hosts. They store nothing, so they work without a Raft
+ * majority, and a host that does not answer is not asked again later.
+ */
 
 import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
@@ -91,7 +94,8 @@ export const connectionRoutes = [
       const { state } = snapshot;
       const roles = loginsOf(state, name);
       if (!mayDo(caller.scopes, "admin")) await requireOrdinary(ports, snapshot, name, roles);
-      // First, or they would open new sessions.
+      // The poolers' clients are disconnected first, because they would otherwise open new sessions on the
+      // servers.
       const poolers = await onEach(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
       );
@@ -102,7 +106,7 @@ export const connectionRoutes = [
         return answer;
       });
       const isFound = [...known.values()].includes(true) || poolers.some(({ ended }) => (ended ?? 0) > 0);
-      // Only the primary knows that there is none.
+      // Only the primary's answer proves that the role does not exist.
       if (isFound || state.reign === null || !known.has(state.reign.primaryId))
         return { logins: roles, poolers, servers };
       throw notFound("role-unknown", `There is no role '${name}'.`, "psql lists them with \\du.");
@@ -110,7 +114,11 @@ export const connectionRoutes = [
   }),
 ];
 
-/** The cluster's record of powerful roles may be a minute old, or missing, so the primary is asked too. @throws {ApiProblem} 403 */
+/**
+ * Refuses the request if one of the role's logins has the rights of a superuser. The cluster state's record
+ * of such roles may be a minute old or missing, so the primary is asked too.
+ * @throws {ApiProblem} 403
+ */
 async function requireOrdinary(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -134,7 +142,7 @@ function loginsOf({ spec }: ClusterState, name: string): string[] {
   return isRotated ? [name, loginName(name, "a"), loginName(name, "b")] : [name];
 }
 
-/** A member that was never heard may have one. */
+/** Returns the members that may have a pooler, including those that have never reported a status. */
 function poolerHosts(snapshot: ClusterSnapshot): readonly Member[] {
   return dataMembers(snapshot.state).filter(({ id }) => {
     const status = statusOf(snapshot, id);

@@ -1,4 +1,4 @@
-/** The poolers' budget of connections as the API shows it. */
+/** Describes the poolers' connection budget for the API. */
 import { type BudgetUse, budgetUseOf } from "../../cluster/pooler/budget.ts";
 import type { Pool } from "../../cluster/pooler/pooler.ts";
 import { modeOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
@@ -8,13 +8,16 @@ import type { Warning } from "../status/warning.ts";
 const MORE =
   "Raise max_connections with 'guacamole config set', lower the reserve with 'guacamole pooler set --reserve', or have applications keep fewer sessions.";
 
-/** Null: no pooler that is heard has counted. */
+/** Returns the use of the budget, or null if no reachable pooler has counted the primary's connections. */
 export function budgetIn(snapshot: ClusterSnapshot): BudgetUse | null {
   const heard = snapshot.state.members.filter(({ id }) => !isUnreachable(snapshot, id));
   return budgetUseOf(heard.flatMap(({ id }) => statusOf(snapshot, id)?.pooler ?? []));
 }
 
-/** @param pools those of all hosts that lead to the primary. */
+/**
+ * Returns a notice if the current clients could ask for more connections than the budget has.
+ * @param pools the pools of all hosts that are routed to the primary.
+ */
 export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools: readonly Pool[]): string[] {
   if (budget === null) return [];
   if (budget.connections === 0)
@@ -36,7 +39,10 @@ export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools
   ];
 }
 
-/** Each pooler tells of its own clients. */
+/**
+ * Returns a warning if clients are waiting for the budget. Each pooler reports only its own waiting clients,
+ * so the numbers are added up.
+ */
 export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   const budget = budgetIn(snapshot);
   if (budget === null || budget.waiting === 0) return [];

@@ -1,4 +1,7 @@
-/** The warning of commits that a failed `DEALLOCATE` may have lost, and the advice where guacamole cannot see such failures. */
+/**
+ * Describes the warning about commits that a failed `DEALLOCATE` may have lost, and the advice for when
+ * guacamole cannot detect such failures.
+ */
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
 import { type FailedDeallocate, roleOfLogin } from "../../cluster/pooler/failed-deallocate.ts";
 import { DRIVERS_CURES } from "../../cluster/pooler/mode-notices.ts";
@@ -14,7 +17,10 @@ const CONFIRM =
   "Check the application's writes of that period for missing commits, then run 'guacamole confirm lost-commits'.";
 const ALL_TO_SESSIONS = "'guacamole pooler set --mode session'";
 
-/** Lost commits stay lost, so each stays until somebody confirms it. */
+/**
+ * Returns a warning for each recorded failure. Lost commits do not come back, so each warning stays until
+ * somebody confirms it.
+ */
 export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
   return failedDeallocates(snapshot.state).map((failure) => {
     const { role, statement, sinceMs, untilMs } = failure;
@@ -30,7 +36,10 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** Whether it can go on, by the spec and by the poolers' own word. */
+/**
+ * Describes whether the failure can happen again, according to the spec and to the modes that the poolers
+ * report, and what the remedy is.
+ */
 function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
   const { spec, members } = snapshot.state;
   const orCure = (command: string) =>
@@ -74,7 +83,10 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
   };
 }
 
-/** No warning: a log that is set up otherwise may be meant. */
+/**
+ * Returns advice if failures cannot be detected in PostgreSQL's log. This is not a warning, because the log
+ * may be configured that way on purpose.
+ */
 export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const { state } = snapshot;
   if (state.reign === null || !poolsTransactions(snapshot)) return [];

@@ -1,4 +1,7 @@
-/** The modes of pooling in answers: what a change of them does, and the warning while nobody has chosen one. */
+/**
+ * Describes pool modes for the API: what a change of a mode does, and the warning that is shown while nobody
+ * has chosen a mode.
+ */
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { describeModeChange, TRANSACTION_POOLING_BREAKS } from "../../cluster/pooler/mode-notices.ts";
 import { byLoginOf, ownModesOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
@@ -10,7 +13,10 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import type { SpecCall } from "../spec/section.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** The hosts are asked for their clients only if there is something to say. */
+/**
+ * Returns the notices for a change of pool modes. The hosts are asked for their clients only if the change
+ * has a notice.
+ */
 export async function modeNoticesOf(
   target: ClusterSpec,
   { snapshot, state, ports }: SpecCall,
@@ -29,7 +35,10 @@ export async function modeNoticesOf(
   );
 }
 
-/** The supervisor of release 0.4.0 drops the roles' settings, and a host keeps it until its long work has ended. */
+/**
+ * Returns a notice for each host that ignores the roles' own pool modes. The supervisor of release 0.4.0
+ * drops those settings, and a host keeps that supervisor until its long-running work has ended.
+ */
 export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
   if (ownModesOf(poolerOf(snapshot.state.spec)).length === 0) return [];
   return snapshot.state.members.flatMap(({ id, name }) => {
@@ -40,7 +49,7 @@ export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
   });
 }
 
-/** It ends with any choice. */
+/** Returns the warning that no pool mode has been chosen. Choosing either mode clears it. */
 export function describeUnchosenMode(state: ClusterState): Warning[] {
   if (!lacksChosenMode(state)) return [];
   return [

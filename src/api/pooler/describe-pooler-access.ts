@@ -1,4 +1,7 @@
-/** Tells people which roles the poolers turn away, and which servers they cannot verify. */
+/**
+ * Describes the warnings about roles that the poolers refuse, and about servers whose certificates they
+ * cannot verify.
+ */
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
 import { serversTrustOf, type Unverified } from "../../cluster/pooler/server-trust.ts";
@@ -9,7 +12,10 @@ import { poolerStatusOf } from "./describe-pooler.ts";
 
 const ROLES_NAMED_MAX = 5;
 
-/** One for all poolers and roles. A client only hears that its password is wrong. */
+/**
+ * Returns one warning for all poolers and refused roles. The warning is needed because a refused client only
+ * learns that its password is wrong.
+ */
 export function describeTurnedAway(snapshot: ClusterSnapshot): Warning[] {
   const reported = snapshot.state.members.flatMap(({ id }) => poolerStatusOf(snapshot, id)?.turnedAway ?? []);
   const roles = [...new Map(reported.map(({ role, why }) => [role, why]))].sort();

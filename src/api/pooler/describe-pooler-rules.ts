@@ -1,4 +1,4 @@
-/** Tells people where a pooler turns clients away whom the rules for connections admit. */
+/** Describes the cases in which a pooler refuses clients that the `pg_hba.conf` rules admit. */
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { type RefusedHost, type RuleNotice, ruleNotices } from "../../cluster/pooler/rule-notices.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -7,7 +7,7 @@ import type { Warning } from "../status/warning.ts";
 
 const RULES_NAMED_MAX = 5;
 
-/** For `status`. */
+/** Returns the warnings for `guacamole status`. */
 export function describePoolerRules(state: ClusterState): Warning[] {
   const { unenforced, refusedHosts } = ruleNotices(state);
   const named = unenforced.slice(0, RULES_NAMED_MAX).map(({ rule, message }) => `Rule ${rule}: ${message}.`);
@@ -28,7 +28,11 @@ export function describePoolerRules(state: ClusterState): Warning[] {
   return warnings;
 }
 
-/** A rule of the form that `adviceFor` gives stays when its host goes. Only the last is named: removing one renumbers those after it. */
+/**
+ * Returns the start of a hint to remove a leftover rule, or null if there is none. A rule of the form that
+ * `adviceFor` suggests stays when its host is removed. Only the last such rule is named, because removing a
+ * rule renumbers those after it.
+ */
 function leftOver(state: ClusterState, unenforced: readonly RuleNotice[]): string | null {
   const { hba } = accessInForce(state);
   const last = unenforced.findLast(({ rule }) => {
@@ -40,7 +44,7 @@ function leftOver(state: ClusterState, unenforced: readonly RuleNotice[]): strin
     : `If rule ${last.rule} was for a pooler that has gone from that address, run 'guacamole hba remove ${last.rule}'. Otherwise let`;
 }
 
-/** The same where rules are shown and changed. */
+/** Returns the same warnings in the form for the endpoints that show and change the rules. */
 export function poolerRuleWarnings(state: ClusterState): HbaDocument["warnings"] {
   const { unenforced, refusedHosts } = ruleNotices(state);
   const [first] = refusedHosts;
@@ -54,7 +58,10 @@ function namesOf(hosts: readonly RefusedHost[]): string {
   return hosts.map(({ member }) => member).join(", ");
 }
 
-/** As late in the list as can be, where it changes least for other clients on those hosts. */
+/**
+ * Returns the commands that add a rule for each of these hosts. The rule goes as late in the list as
+ * possible, where it changes least for other clients on those hosts.
+ */
 function adviceFor(state: ClusterState, hosts: readonly RefusedHost[]): string {
   const { hba } = accessInForce(state);
   const method = hba.some((rule) => rule.method === "md5") ? "md5" : "scram-sha-256";

@@ -1,4 +1,4 @@
-/** The poolers as the API shows them. */
+/** Describes the poolers for the API. */
 
 import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -21,7 +21,10 @@ import { describeUnknownRoles } from "./describe-modes.ts";
 import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";
 import { describePoolerSpec } from "./pooler-section.ts";
 
-/** Of a member that is not heard only the address still holds. Null: it has no pooler, as far as is known. */
+/**
+ * Returns the status of a member's pooler, or null if the member is not known to have one. For an unreachable
+ * member, only the pooler's address remains valid.
+ */
 export function poolerStatusOf(snapshot: ClusterSnapshot, id: MemberId): PoolerStatus | null {
   const pooler = statusOf(snapshot, id)?.pooler;
   if (pooler === undefined || !isUnreachable(snapshot, id)) return pooler ?? null;
@@ -41,7 +44,10 @@ function poolersOf(snapshot: ClusterSnapshot) {
   });
 }
 
-/** A host's pools and counts, which are too many for its status. Null: it has no pooler, or does not say. */
+/**
+ * Asks a host for its pools and counters, which are too large for its status. Returns null if the host has no
+ * pooler or does not answer.
+ */
 export async function poolerReportOf(
   snapshot: ClusterSnapshot,
   id: MemberId,
@@ -67,7 +73,7 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
   return {
     settings: {
       ...describePoolerSpec(poolerOf(spec), snapshot.state),
-      // Below that level answers are those of release 0.4.0.
+      // Below `CHOICE_FEATURE_LEVEL` the field is omitted, so that responses are those of release 0.4.0.
       ...(featureLevel < CHOICE_FEATURE_LEVEL || resets(snapshot.state) ? {} : { reset: false }),
     },
     budget,
@@ -79,7 +85,10 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
   };
 }
 
-/** One that waits for the first primary, or for the end of an upgrade, is `starting`, and says so in its `problem`. */
+/**
+ * Returns a warning for each pooler with a problem. A pooler that waits for the first primary or for the end
+ * of an upgrade raises no warning: it is `starting`, and its `problem` gives the reason.
+ */
 export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel, following } = snapshot.state;
   return poolersOf(snapshot).flatMap(({ id, name, status: { state, problem, closedFor } }) => {

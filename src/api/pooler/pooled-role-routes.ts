@@ -1,4 +1,4 @@
-/** Whether a role comes through the poolers. */
+/** The endpoint that shows whether the poolers let a role log in. */
 import { t } from "elysia";
 import { pooledRoleOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { admittedNames, groundOf } from "../../cluster/pooler/refusals.ts";

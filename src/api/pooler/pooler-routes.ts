@@ -4,7 +4,7 @@ import { describePoolers } from "./describe-pooler.ts";
 import { PoolerChangeSchema, PoolerSchema } from "./pooler-documents.ts";
 import { changedPoolerSpec } from "./pooler-section.ts";
 
-/** The hosts' PgBouncers. */
+/** The endpoints that show the hosts' PgBouncers and change their settings. */
 export const poolerRoutes = [
   read("GET /v1/pooler", {
     scope: "viewer",

@@ -1,4 +1,4 @@
-/** The spec's section `pooler`: modes and sizes of every host's PgBouncer. */
+/** The spec's section `pooler`, which has the pool modes and sizes of every host's PgBouncer. */
 
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -37,7 +37,7 @@ export const pooler = section("pooler", {
   scope: "operator",
   schema: orNull(PoolerSpecSchema),
   show(stored, state) {
-    // An upgrade does not change the export.
+    // `isModeChosen: false` is omitted, so that an upgrade of guacamole does not change the export.
     const shown = describePoolerSpec(stored, state);
     const { isModeChosen, ...released } = shown;
     return isModeChosen === true ? shown : released;
@@ -63,12 +63,14 @@ export function describePoolerSpec(
 }
 
 /**
- * A section that chooses no mode takes no choice back. Ansible and the Helm chart apply their file again and again, and one with only sizes would
- * otherwise return roles to a mode in which their drivers lose commits.
+ * Converts a section that was sent as part of a spec. A section that names no mode does not undo an earlier
+ * choice of modes. Ansible and the Helm chart apply their file again and again, and a file with only sizes
+ * would otherwise return roles to a mode in which their drivers lose commits.
  */
 function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec | null {
   const present = poolerOf(state.spec);
-  // An old export may well overwrite session pooling, and the warning then has to come back.
+  // An old export may overwrite session pooling with `transaction`. That is not treated as a choice, so the
+  // warning about an unchosen mode comes back.
   const isChosen = isChoice(sent, state.spec.pooler === undefined || present.isChosen === true);
   if (sent.mode === "session" || (sent.mode !== undefined && isChosen))
     return poolerSpecFrom(sent, true, state);
@@ -80,7 +82,10 @@ function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec 
   return poolerSpecFrom({ ...sent, mode, roles }, isKept, state);
 }
 
-/** The section after `PATCH /v1/pooler`. Null: the defaults. @throws {ApiProblem} 422 */
+/**
+ * Returns the section after `PATCH /v1/pooler`, or null if it has only default values.
+ * @throws {ApiProblem} 422
+ */
 export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): PoolerSpec | null {
   const present = poolerOf(state.spec);
   const changed = Object.entries(change.roles ?? {}).map(([name, sent]) => {
@@ -97,10 +102,11 @@ export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): P
 }
 
 /**
- * Naming a mode chooses it, unless the sender only repeats what it was shown. Exports, and programs that write back what they have read, are
- * known by having all four fields of release 0.4.0.
+ * Checks whether the sender chooses the pool mode. Naming a mode chooses it, unless the sender only repeats
+ * what it was shown. Exports, and programs that write back what they have read, are recognized by having all
+ * four fields of release 0.4.0.
  *
- * @param ifComplete whether such a section is a choice, where it does not say so itself.
+ * @param ifComplete whether a section with all four fields is a choice, if it has no `isModeChosen`.
  */
 function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, ifComplete: boolean): boolean {
   const { mode, poolSize, maxClients, pauseTimeout } = sent;
@@ -108,7 +114,10 @@ function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, ifComplete: b
   return sent.isModeChosen ?? (mode !== undefined && (!isComplete || ifComplete));
 }
 
-/** Null: the defaults. Below the level of choices, `transaction` is stored as release 0.4.0 stores it. */
+/**
+ * Validates a section and returns its stored form, or null if it has only default values. Below
+ * `CHOICE_FEATURE_LEVEL`, `transaction` is stored without `isChosen`, as release 0.4.0 stores it.
+ */
 function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCluster): PoolerSpec | null {
   const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, reset, readFallback, ...rest } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
@@ -129,7 +138,7 @@ function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCl
   return isSameJson(spec, DEFAULT_POOLER) ? null : spec;
 }
 
-/** Without the roles that have only defaults. */
+/** Validates the roles' settings, and omits the roles that have only default values. */
 function pooledRolesFrom(sent: NonNullable<PoolerSpecBody["roles"]>): (readonly [string, PooledRole])[] {
   const roles = Object.entries(sent).flatMap(([name, { mode, admit }]) => {
     const role: PooledRole = {
@@ -153,7 +162,11 @@ function whyWithoutMode(role: string): string | null {
     : "PgBouncer can set a pool mode only for role names of letters, digits, '_', '.' and '-'. Set the mode that this role needs for the cluster, and give the other roles their own";
 }
 
-/** An admission gives every pooler the hash of a powerful role's password, and its end locks that role out. @throws {ApiProblem} 403 */
+/**
+ * Requires the scope `admin` for a change of the admitted roles. An admission gives every pooler the password
+ * hash of a privileged role, and revoking it locks that role out.
+ * @throws {ApiProblem} 403
+ */
 function requireAdminToAdmit(target: ClusterSpec, { state, caller }: SpecCall): void {
   const namesIn = ({ pooler }: ClusterSpec) => admittedNames(pooler === undefined ? {} : { pooler });
   if (mayDo(caller.scopes, "admin") || isSameJson(namesIn(state.spec), namesIn(target))) return;

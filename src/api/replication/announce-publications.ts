@@ -1,4 +1,4 @@
-/** Says in words what a change of publications does to writers and subscribers, before it is made. */
+/** Describes how a change of publications affects writers and subscribers, before the change is made. */
 import { isSameJson } from "../../base/json-hash.ts";
 import { sqlName } from "../../base/sql-name.ts";
 import type { Change } from "../../cluster/command.ts";
@@ -15,10 +15,16 @@ import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snap
 import type { ApiPorts } from "../http/ports.ts";
 
 const NAMED_MAX = 10;
-/** A header has the sentences, and a spec may change hundreds of databases. */
+/**
+ * The most sentences in a notice. The notice is sent in an HTTP header, and a spec may change hundreds of
+ * databases.
+ */
 const SENTENCES_MAX = 4;
 
-/** Nobody is asked about a change that sets no publication. */
+/**
+ * Returns the sentences that warn about a change of publications. The primary is asked only if the change
+ * creates or alters a publication.
+ */
 export async function announcePublications(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -46,14 +52,19 @@ export async function announcePublications(
     : sentences;
 }
 
-/** By database, for those in which a publication is set. */
+/**
+ * Returns the changes of publications by database, for the databases in which a publication is created or
+ * altered.
+ */
 function changesIn(
   { spec }: ClusterState,
   change: Change | null,
 ): Readonly<Record<string, PublicationChanges>> {
   if (change?.kind !== "declare" && change?.kind !== "change-spec") return {};
   const { databases = {} } = (change.kind === "declare" ? change.changes : change.declares) ?? {};
-  // A file repeats all publications. A request keeps the stored objects of those that it does not name, and asks about the others.
+  // A spec file repeats all publications, so they are compared by value. A `declare` request reuses the
+  // stored objects for the publications that it does not name, so they are compared by identity, and every
+  // named publication is checked.
   const isKept = change.kind === "declare" ? Object.is : isSameJson;
   const changed = Object.entries(databases).flatMap(([database, each]) => {
     const before = new Map(Object.entries(databaseSpecOf(spec.declared, database)?.publications ?? {}));
@@ -65,7 +76,7 @@ function changesIn(
   return Object.fromEntries(changed);
 }
 
-/** A sentence that begins with "PostgreSQL". */
+/** Describes the tables on which UPDATE or DELETE is refused, in a sentence that starts with "PostgreSQL". */
 export function whoRefuses({ database, tables, count }: Refusals): string {
   const refused = new Set(tables.flatMap(({ operations }) => operations.map((each) => each.toUpperCase())));
   const named = tables.map((each) => `${each.schema}.${each.table} (${whyRefused(each)})`);
@@ -84,7 +95,7 @@ function whyRefused({ publication, flaw, columns }: RefusingTable): string {
   }[flaw];
 }
 
-/** The ways out, in sentences. */
+/** Describes the remedies for tables on which UPDATE or DELETE is refused, in complete sentences. */
 export function curesFor({ database, tables }: Refusals): string {
   const statements = tables.flatMap(({ schema, table, cure }) => {
     if (cure === null) return [];

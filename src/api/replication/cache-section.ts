@@ -1,4 +1,7 @@
-/** The spec's section `cache`. It is not part of `replication`, because a file with that section also replaces the slots and delays that commands have set. */
+/**
+ * The spec's section `cache`. It is separate from `replication`, because applying a file with a `replication`
+ * section also replaces the slots and delays that were set with commands.
+ */
 import { t } from "elysia";
 import { warmStandbys } from "../failover/policy-documents.ts";
 import { closed, orNull } from "../http/schema.ts";

@@ -1,4 +1,7 @@
-/** Consumers of logical replication, by their slots on the primary, and where each could go on. */
+/**
+ * Describes the consumers of logical replication by their slots on the primary, and the standbys on which
+ * each consumer could continue after a failover.
+ */
 
 import { isLogical, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
@@ -47,7 +50,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
   ];
 }
 
-/** Of a slot that PostgreSQL has invalidated. */
+/** The problem that is shown for a slot that PostgreSQL has invalidated. */
 export const LOST = "PostgreSQL has invalidated the slot, so its consumer must resynchronize from scratch";
 
 function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
@@ -56,7 +59,10 @@ function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null):
   return isKept ? null : "a failover or switchover loses it: it was created without failover = true";
 }
 
-/** The consumers that could not go on after a change of the primary, for each standby that has some. */
+/**
+ * Returns, for each standby, the slots whose consumers could not continue if that standby became primary.
+ * Standbys without such slots are left out.
+ */
 export function describeStranded(
   snapshot: ClusterSnapshot,
 ): { readonly member: string; readonly slots: string[] }[] {

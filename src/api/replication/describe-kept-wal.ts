@@ -1,18 +1,28 @@
-/** Warnings of members whose WAL takes much room on other hosts, or is about to be removed there. */
+/**
+ * Warnings about members that are so far behind that their WAL takes much space on other hosts, or is about
+ * to be removed there.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { FarMember, KeptWal } from "../../cluster/replication/kept-wal.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** Of a member that is stopped: it may have been forgotten, long before any disk is low. */
+/**
+ * A stopped member gets a warning once it is behind by this amount of WAL. The operator may have forgotten
+ * the member, and should learn of it long before any disk is low.
+ */
 const STOPPED_BYTES_TOLD = 2 ** 30;
 
+/** The WAL that the member `keeper` retains for another member that is far behind. */
 interface Kept extends KeptWal, FarMember {
   readonly keeper: Member;
 }
 
-/** One for each member, of the primary if it is concerned. */
+/**
+ * Returns at most one warning for each member that is far behind. If several servers retain WAL for that
+ * member, the primary's report is preferred.
+ */
 export function describeKeptWal(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign, wayBack } = snapshot.state;
   const isPrimary = ({ id }: Member) => id === reign?.primaryId;
@@ -26,7 +36,9 @@ export function describeKeptWal(snapshot: ClusterSnapshot): Warning[] {
     const isStopped = member.stopped !== undefined;
     const told = all.find(({ id, isGone, keeper, behindBytes, limitBytes }) => {
       if (id !== member.id) return false;
-      // A member that runs gets it from the archive or clones at once, and a standby that was cloned later never had it.
+      // Removed WAL is reported only for a stopped member, and only if the primary has removed it. A running
+      // member fetches the WAL from the archive or is cloned at once, and a standby that was cloned later
+      // never had that WAL.
       if (isGone === true) return isStopped && isPrimary(keeper);
       return behindBytes > Math.min(limitBytes / 2, isStopped ? STOPPED_BYTES_TOLD : Infinity);
     });

@@ -4,7 +4,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { subscriptionTroubles } from "./describe-subscriptions.ts";
 
-/** One for each slot that a dropped subscription has left on its publisher. */
+/** Returns a warning for each slot that a dropped subscription has left behind on its publisher. */
 export function describeLeftSlots(snapshot: ClusterSnapshot): Warning[] {
   const tries = subscriptionTroubles(snapshot).filter(({ kind }) => kind === "left-slot");
   return leftSlots(snapshot.state).map((left) => {

@@ -1,4 +1,4 @@
-/** Replication slots that PostgreSQL has invalidated: whoever uses them stands still. */
+/** Warnings about replication slots that PostgreSQL has invalidated, whose clients cannot continue. */
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -14,7 +14,8 @@ export function describeLostSlots(snapshot: ClusterSnapshot): Warning[] {
   const physical = (status?.slots?.slots ?? []).filter(({ wasLost }) => wasLost === true);
   const lost = status?.lostSlots ?? [];
   const byHand = lost.filter(({ name, database }) => database == null && !declaredSlots(spec).includes(name));
-  // Only this list has those of an older release.
+  // The status of logical slots is read too, because a primary of an older release reports its invalidated
+  // slots only there.
   const watched = (status?.logical?.slots ?? []).filter(({ isLost }) => isLost);
   const logical = [
     ...watched,

@@ -1,4 +1,7 @@
-/** Subscriptions that a restore, or a change of the major, has paused: why, and the ways out. */
+/**
+ * Describes the subscriptions that were paused by a restore, a failover with data loss, or a change of the
+ * major version, with the reason and the remedies.
+ */
 import { sqlName } from "../../base/sql-name.ts";
 import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -26,7 +29,10 @@ const CAUSES = {
 
 const causeOf = ({ state }: ClusterSnapshot) => CAUSES[state.restorePause?.reason ?? "restore"];
 
-/** Declared or not. */
+/**
+ * Returns all paused subscriptions: the declared ones from the cluster state, and any others that the primary
+ * reports.
+ */
 export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionPlace[] {
   const { reign, restorePause } = snapshot.state;
   const declared = restorePause?.declared ?? [];
@@ -34,15 +40,19 @@ export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly Subscri
   return [...declared, ...(marked ?? []).filter((place) => !isAmong(declared, place))];
 }
 
-/** The `reason` of one of them. */
+/** Returns the `reason` that the API shows for a paused subscription. */
 export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
   const { what, why } = causeOf(snapshot);
   return `Paused by a ${what}: ${why}. ${waysOut(snapshot, place)}`;
 }
 
-/** One warning for those that guacamole resumes, and one for those that SQL does. */
+/**
+ * Returns one warning for the paused subscriptions that a guacamole command resumes, and one for those that
+ * must be resumed with SQL.
+ */
 export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[] {
-  // Each way out would act on the living subscriber's slot.
+  // A disaster recovery drill gets no warning, because each remedy would act on the slot of the real
+  // subscriber, which is still running.
   if (snapshot.state.isDrill === true) return [];
   const { what, why } = causeOf(snapshot);
   const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
@@ -75,6 +85,7 @@ function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
         "To resynchronize: drop the subscription, truncate its tables, and create it again.",
         `To resume without the missing changes, in ${database}: ALTER SUBSCRIPTION ${sqlName(name)} ENABLE.`,
       ];
-  // Without its list of tables it would throw away all that it receives.
+  // After a major upgrade, resuming is not offered. The subscription has lost its list of tables, and would
+  // discard every change that it receives.
   return snapshot.state.restorePause?.reason === "major-upgrade" ? anew : `${anew} ${goOn}`;
 }

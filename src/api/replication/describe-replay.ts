@@ -1,4 +1,4 @@
-/** Warnings about standbys whose replay stands still, or is far behind. */
+/** Warnings about standbys whose replay is paused, stuck or far behind. */
 import { formatLsn } from "../../base/lsn.ts";
 import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -9,7 +9,10 @@ import { isNamedByReign } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** What replay was paused for may be forgotten. A query that holds it up is no news while WAL arrives. */
+/**
+ * Returns the warnings about the standbys' replay. A pause gets a warning, because the operator may have
+ * forgotten it. A query that blocks replay gets none as long as WAL still arrives.
+ */
 export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign } = snapshot.state;
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
@@ -17,7 +20,7 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     const { id, name } = member;
     const status = statusOf(snapshot, id);
     const postgres = status?.postgres;
-    // An operator wants it so.
+    // A delayed standby with a target time gets no warning, because an operator has asked for that pause.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
     if (postgres.damagedAtLsn !== undefined)
@@ -54,7 +57,10 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** The successor is whichever standby has received most at that moment, so each counts that may take over or acknowledge. */
+/**
+ * Warns about slow replay on any standby that may be promoted or is a synchronous standby. The successor is
+ * whichever standby has received the most WAL at the time of a failover, so each of them matters.
+ */
 function describeSlowReplay(snapshot: ClusterSnapshot, member: Member, postgres: StandbyStatus): Warning[] {
   const { state } = snapshot;
   const { id, name } = member;
@@ -76,7 +82,10 @@ function isReceiving({ walReceiver }: StandbyStatus): boolean {
   return walReceiver?.status === "streaming";
 }
 
-/** PostgreSQL pauses by itself at WAL of a primary that has more of one of these. */
+/**
+ * Returns a parameter of `STANDBY_LIMITS` that is lower on the standby than on the primary. PostgreSQL pauses
+ * replay by itself when it reaches WAL from a primary with a higher value.
+ */
 function lowerLimit({ limits }: MemberStatus, primary: MemberStatus | null): string | undefined {
   const theirs = primary?.limits;
   if (limits === undefined || theirs === undefined) return undefined;

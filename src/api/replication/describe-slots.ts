@@ -1,4 +1,7 @@
-/** Declared replication slots and those for members, with their state on each member. */
+/**
+ * Describes the declared replication slots and the slots that retain WAL for members, with their state on
+ * each member.
+ */
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
 import { declaredSlots, isAwaited, type SlotStatus } from "../../cluster/replication/replication-slots.ts";
@@ -27,7 +30,10 @@ export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
   return [...forOthers, ...describeRetention(snapshot)];
 }
 
-/** A slot is never moved past its member, but one that was made while the member was away may begin too late. */
+/**
+ * Describes the slots that retain WAL for members. Such a slot is never advanced past its member's position,
+ * but one that was created while the member was down may start at too late an LSN.
+ */
 function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
   const members = retainingMembers(snapshot.state);
   return members.map((owner) => {
@@ -43,7 +49,10 @@ function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
   });
 }
 
-/** @param neededLsn from where on the slot's user needs WAL. Null: unknown. */
+/**
+ * Describes one slot on one member.
+ * @param neededLsn the LSN from which the slot's user needs WAL. Null if that is unknown.
+ */
 function describeOn(
   snapshot: ClusterSnapshot,
   { id, name }: Member,

@@ -2,7 +2,10 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import type { Warning } from "../status/warning.ts";
 import { curesFor, whoRefuses } from "./announce-publications.ts";
 
-/** One for each database whose published tables refuse UPDATE or DELETE, by the primary's last look. */
+/**
+ * Returns a warning for each database with published tables on which PostgreSQL refuses UPDATE or DELETE,
+ * according to the primary's last check.
+ */
 export function describeStoppedWrites(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const found = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared?.refusals;

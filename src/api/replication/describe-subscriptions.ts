@@ -1,10 +1,13 @@
-/** Warnings about subscriptions that make no progress, miss rows, would lose some in a failover, or lend the superuser to owners of tables. */
+/**
+ * Warnings about subscriptions that make no progress, miss rows, would lose rows in a failover, or run code
+ * of table owners as the superuser.
+ */
 import { sqlName } from "../../base/sql-name.ts";
 import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** By the primary's last look. */
+/** Returns the problems of subscriptions that the primary found at its last check. */
 export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly SubscriptionTrouble[] {
   const { reign } = snapshot.state;
   return (
@@ -12,7 +15,7 @@ export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly Subscr
   );
 }
 
-/** One for each trouble. */
+/** Returns a warning for each problem of a subscription. Leftover slots have separate warnings. */
 export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): Warning[] {
   const troubles = subscriptionTroubles(snapshot).filter(({ kind }) => kind !== "left-slot");
   return troubles.map(({ database, name, kind, detail }) => {

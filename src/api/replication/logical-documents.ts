@@ -1,4 +1,4 @@
-/** Schemas of publications, subscriptions and logical replication slots. */
+/** The API's schemas for publications, subscriptions and logical replication slots. */
 import { type Static, t } from "elysia";
 import { closed, orNull } from "../http/schema.ts";
 import { DeclaredStateSchema } from "../roles/role-documents.ts";
@@ -128,13 +128,14 @@ const byName = (what: string) => `By name. Null: the ${what} is dropped`;
 const entries = <S extends Parameters<typeof t.Union>[0][number]>(schema: S, what: string) =>
   t.Optional(t.Record(t.String(), t.Union([schema, t.Null()]), { description: byName(what) }));
 
-/** Fields of a declared database. */
+/** The fields of a declared database that are about logical replication. */
 export const logicalFields = {
   publications: entries(PublicationRequestSchema, "publication"),
   subscriptions: entries(SubscriptionRequestSchema, "subscription"),
   logicalSlots: entries(LogicalSlotRequestSchema, "slot"),
 };
 
+/** The fields that show whether a declaration is in effect on the primary. */
 const inForce = {
   state: DeclaredStateSchema,
   reason: orNull(t.String()),

@@ -1,4 +1,8 @@
-/** Publications, subscriptions and consumers of logical replication (`roadmap/0019-logical-replication.md`). */
+/**
+ * The endpoints for publications, subscriptions and consumers of logical replication
+ * (`roadmap/0019-logical-replication.md`). An *entry* is one declared publication, subscription or logical
+ * slot.
+ */
 
 import { t } from "elysia";
 import { didYouMean } from "../../base/nearest.ts";
@@ -204,7 +208,9 @@ export const consumerRoutes = [
 
 // ---- changes --------------------------------------------------------------------------------------------------
 
-/** The part of a declaration that sets an entry to the request's body, or drops it. */
+/**
+ * Returns the part of an endpoint's declaration that sets an entry to the request's body, or drops the entry.
+ */
 function entryChange(field: Field, action: "set" | "drop") {
   return {
     repeatAs: ({ params }: Call<typeof PLACE>) =>
@@ -225,7 +231,10 @@ async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promis
   return declare(ports, snapshot, { databases });
 }
 
-/** It is declared anew, so that the primary takes it for a change, and not for drift. */
+/**
+ * Resumes a subscription that a restore has paused. The subscription is declared again, so that the primary
+ * treats the difference as a requested change, and not as drift.
+ */
 function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<Prepared> {
   const { database, name } = place;
   const present = databaseSpecOf(state.spec.declared, database);
@@ -251,7 +260,10 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
   });
 }
 
-/** A database that is declared is created: a mistyped name must not do that. */
+/**
+ * Throws unless the database exists on the primary. Declaring an entry also declares its database, which
+ * guacamole would then create. A mistyped name must not create a database.
+ */
 async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, database: string): Promise<void> {
   const report = await askReplication(ports, snapshot);
   const shown = database.slice(0, 80);
@@ -270,7 +282,10 @@ async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, datab
   );
 }
 
-/** Null: there is no primary, or it cannot be reached. */
+/**
+ * Asks the primary for its report on logical replication. Returns null if there is no primary, or the primary
+ * cannot be reached.
+ */
 async function askReplication(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -328,7 +343,7 @@ async function describeEntries(
     const shown = describeDatabaseSpec(spec, hiddenIn(snapshot.state))[field] ?? {};
     return Object.entries(shown).flatMap(([name, wish]) => {
       const state = entryState(report, database, spec, `${NOUNS[field]} ${name}`);
-      // An entry that was dropped is listed until it is gone.
+      // A dropped entry is listed until the primary has removed it.
       if (wish === null && state.state === "in-force") return [];
       return [{ database, name, ...state, generation: spec.since, wish }] as PublicationDocument[];
     });

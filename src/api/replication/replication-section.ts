@@ -1,4 +1,7 @@
-/** The spec's section `replication`: who receives WAL from whom, and how late. */
+/**
+ * The spec's section `replication`, which has the physical slots, the upstreams of cascading standbys, the
+ * delays of delayed standbys, and the rate limit of clones.
+ */
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
@@ -63,7 +66,10 @@ export const replication = section("replication", {
   },
 });
 
-/** Whether upstreams or delays differ. Dropping the entries of removed members is no difference. */
+/**
+ * Checks whether `target` changes any upstream or delay. Dropping the entries of removed members is not
+ * treated as a change.
+ */
 function changesFollowing(state: ClusterState, target: ClusterSpec): boolean {
   const following = ({ upstreams = {}, delays = {} }: ReplicationSpec = {}) => [upstreams, delays];
   return [state.spec.replication, changedReplication(state, {})].every(
@@ -71,7 +77,10 @@ function changesFollowing(state: ClusterState, target: ClusterSpec): boolean {
   );
 }
 
-/** Release 0.4.0 stores no `false`, and below feature level 7 its absence means the same. */
+/**
+ * Returns `memberSlots` as it is stored. Below feature level 7, `false` is left out, because release 0.4.0
+ * does not store it, and its absence means the same at those levels.
+ */
 function storedMemberSlots(
   { featureLevel }: Pick<ClusterState, "featureLevel">,
   memberSlots: boolean | null | undefined,
@@ -81,7 +90,10 @@ function storedMemberSlots(
 
 type Changes<T> = Readonly<Record<string, T | null>>;
 
-/** Null removes an entry. */
+/**
+ * Returns the section `replication` after a change. A null value removes an entry, and the entries of removed
+ * members are dropped.
+ */
 export function changedReplication(
   { spec: { replication = {} }, members, featureLevel }: ClusterState,
   change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
@@ -110,7 +122,10 @@ export function changedReplication(
 
 type DelayRequest = Static<typeof DelaySchema>;
 
-/** @throws {ApiProblem} 422 if a moment cannot be read. */
+/**
+ * Converts the delays of a request to their stored form.
+ * @throws {ApiProblem} 422 if a target time cannot be parsed.
+ */
 function requestedDelays<T extends DelayRequest | null>(
   delays: Readonly<Record<string, T>> = {},
 ): Readonly<Record<string, Delay | Extract<T, null>>> {
@@ -135,7 +150,11 @@ export function describeDelays(delays: Delays = {}): Record<string, DelayRequest
   );
 }
 
-/** @throws {ApiProblem} 422 if members cannot follow each other like this, or if commits would have to wait for one that does not acknowledge. */
+/**
+ * Validates the upstreams and delays of a new spec.
+ * @throws {ApiProblem} 422 if the members cannot replicate in that way, or if commits would have to wait for
+ * a standby that does not acknowledge them.
+ */
 function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
   const { state } = snapshot;
   const { upstreams = {} } = wanted.replication ?? {};
@@ -147,7 +166,10 @@ function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): voi
   requireMomentsAhead(snapshot, wanted);
 }
 
-/** A standby that reports no replay time is not checked. If it is past the moment, it stays where it is. */
+/**
+ * Throws if a delayed standby has already replayed past its new target time. A standby that reports no replay
+ * time is not checked. If such a standby is past the target time, it stays where it is.
+ */
 function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
   for (const { id, name } of snapshot.state.members) {
     const untilMs = delayOf(wanted, name)?.untilMs;
@@ -162,16 +184,23 @@ function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): vo
   }
 }
 
-/** @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and delays or upstreams leave too few. */
+/**
+ * @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and too few standbys stream
+ * directly from the primary without a delay.
+ */
 export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): void {
   const { upstreams, delays } = wanted.replication ?? {};
   const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
-  // New upstreams or delays are checked by their section, which names them as the cause.
+  // If upstreams or delays change too, the section `replication` makes this check, and names them as the
+  // cause.
   if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0 && !changesFollowing(state, wanted))
     requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
 }
 
-/** @throws {ApiProblem} 422 if members would take one of these slots for their own, and drop it. */
+/**
+ * @throws {ApiProblem} 422 if a name has the prefix of the members' slots. The members would treat such a
+ * slot as theirs, and drop it.
+ */
 function requireFreeSlotNames(names: readonly string[]): void {
   const taken = names.find(isMemberSlot);
   if (taken !== undefined)
@@ -181,6 +210,10 @@ function requireFreeSlotNames(names: readonly string[]): void {
     );
 }
 
+/**
+ * Throws if too few standbys could be synchronous standbys in the state `after`. The error names `field` as
+ * the cause.
+ */
 function requireAcknowledging(after: ClusterState, field: string): void {
   const { reign, members, spec } = after;
   if (reign === null) return;

@@ -1,4 +1,4 @@
-/** Schemas of declared replication slots. */
+/** The API's schemas for declared replication slots. */
 import { type Static, t } from "elysia";
 import { SLOT_NAME, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
 import { orNull } from "../http/schema.ts";

@@ -9,7 +9,10 @@ import { changeSections } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { SlotsSchema, slotName } from "./slot-documents.ts";
 
-/** Physical replication slots for others than members (`roadmap/0017-upstreams.md`). */
+/**
+ * The endpoints for physical replication slots of external clients, such as backup tools
+ * (`roadmap/0017-upstreams.md`).
+ */
 export const slotRoutes = [
   read("GET /v1/replication/slots", {
     scope: "viewer",

@@ -1,9 +1,8 @@
+/** The schemas of the API's requests and answers for break-glass access. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { APPROVALS_MAX, DURATION_MS_LIMIT } from "../../cluster/roles/break-glass.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
-
-/** Schemas of break-glass access. */
 
 const SECONDS_MAX = DURATION_MS_LIMIT / 1_000;
 const reason = t.String({

@@ -24,7 +24,7 @@ import { describePolicy, policyFrom } from "./break-glass-section.ts";
 
 const GRANT_PARAM = { id: t.String({ maxLength: 64, description: "The id of the access" }) };
 
-/** Break-glass access: a temporary superuser for one person. */
+/** The routes of break-glass access, which gives one person a temporary superuser. */
 export const breakGlassRoutes = [
   read("GET /v1/access/break-glass", {
     scope: "viewer",
@@ -126,7 +126,7 @@ function showPolicy({ state }: ClusterCall): BreakGlassPolicyDocument {
   return { generation: state.generation, ...describePolicy(breakGlassPolicyOf(state.spec)) };
 }
 
-/** @throws {ApiProblem} 422 unless it is a single address. */
+/** Returns the client's address as CIDR. @throws {ApiProblem} 422 unless the text is a single IP address. */
 function addressOf(text: string): string {
   const address = parseClientAddress(text);
   if (address !== null) return formatIpNetwork(address);
@@ -136,7 +136,7 @@ function addressOf(text: string): string {
   );
 }
 
-/** Turns a random text into a salt. */
+/** Turns a random base64url secret into a SCRAM salt. */
 function saltOf(secret: string): Uint8Array {
   return new Uint8Array(Buffer.from(secret, "base64url")).slice(0, SCRAM_SALT_BYTES);
 }
@@ -186,7 +186,7 @@ function onMember(
   const held = status.breakGlass?.grants.find((each) => each.id === grant.id);
   if (held === undefined) {
     const isPending = grant.ended === null && grant.openedAtMs !== null;
-    // The member's problem then concerns another grant.
+    // The grant is not open, so any problem that the member reports concerns another grant.
     if (!isPending) return { state: "over", remainingSeconds: null, problem: null };
     return { state: "pending", remainingSeconds: null, problem };
   }

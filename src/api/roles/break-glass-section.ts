@@ -6,7 +6,7 @@ import { closed, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
 import { type BreakGlassPolicyChange, policyFields } from "./break-glass-documents.ts";
 
-/** With durations in seconds. */
+/** The policy as the API shows it, with durations in seconds. */
 type PolicyFields = Required<BreakGlassPolicyChange>;
 
 export const breakGlass = section("breakGlass", {

@@ -1,3 +1,4 @@
+/** The schemas of the API's requests and answers for declared databases. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { type DatabaseField, DECLARED_MAX } from "../../cluster/roles/declared.ts";
@@ -13,8 +14,6 @@ import { closed } from "../http/schema.ts";
 import { logicalFields } from "../replication/logical-documents.ts";
 import { DeclaredStateSchema, SettingsSchema } from "./role-documents.ts";
 
-/** Schemas of declared databases. */
-
 const name = (description: string) => t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
 
 const ExtensionSpecSchema = t.Object(
@@ -25,7 +24,10 @@ const ExtensionSpecSchema = t.Object(
   { ...closed, title: "ExtensionWish" },
 );
 
-/** Privileges by role. The role's name is checked with the whole declaration. */
+/**
+ * Returns the schema of a map from roles to their privileges. The role names are validated later, with the
+ * whole declaration.
+ */
 const grantsOf = (privileges: readonly ObjectPrivilege[]) =>
   t.Record(
     t.String(),

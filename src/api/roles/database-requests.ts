@@ -33,7 +33,11 @@ export async function requestedDatabases(
   return Object.fromEntries(specs);
 }
 
-/** @param isReplaced fields that the request does not name have no value any more. */
+/**
+ * Returns the declaration of the database after the request, or null if the request ends the declaration.
+ * @param isReplaced whether the request replaces the whole declaration, so that the fields that it omits are
+ * removed.
+ */
 function requestedDatabase(
   caller: Caller,
   state: ClusterState,
@@ -58,7 +62,10 @@ function requestedDatabase(
   return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
 }
 
-/** With the present values for masked settings. @throws {ApiProblem} 422 if there is none. */
+/**
+ * Converts a request to the fields of a declaration, with the present value in place of each masked setting.
+ * @throws {ApiProblem} 422 if a masked setting has no present value.
+ */
 export function databaseFieldsOf(
   { state, settings, ...rest }: DatabaseRequest,
   present: DatabaseSpec | null,
@@ -80,7 +87,7 @@ export function requireDatabase(
 ): void {
   const flaw = validateDatabaseName(name) ?? validateDatabase(name, database);
   if (flaw !== null) throw invalidSpec("database", name, flaw);
-  // A member of 0.3.0 would refuse every later change of this database.
+  // A member of release 0.3.0 would refuse every later change of a database with such a row filter.
   if (state.featureLevel < 6 && hasFilterOfLines(database))
     throw invalidSpec(
       "database",

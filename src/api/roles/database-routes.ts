@@ -1,3 +1,4 @@
+/** The routes of declared databases. `declared-routes.ts` builds them from the description in this file. */
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import {
   type DatabaseDocument,

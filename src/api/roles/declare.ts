@@ -1,4 +1,4 @@
-/** Shared by the routes of declared roles and of declared databases. */
+/** The checks and errors that the routes of declared roles and of declared databases share. */
 
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
@@ -20,7 +20,10 @@ import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.
 import { refuseWhileFollowing } from "../http/read-snapshot.ts";
 import { askPrograms } from "../parameters/ask-programs.ts";
 
-/** Checks changes of declared roles and databases. @throws {ApiProblem} 409 or 422 */
+/**
+ * Checks changes of declared roles and databases, and returns the `declare` change to propose.
+ * @throws {ApiProblem} 409 or 422 if the changes are refused.
+ */
 export async function declare(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -32,7 +35,10 @@ export async function declare(
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
 }
 
-/** @throws {ApiProblem} 422 if a role has the name of another role's login, 409 if a new logical slot has another's. */
+/**
+ * @throws {ApiProblem} 422 if a role has the name of another role's login, 409 if a new logical slot has the
+ * name of a slot in another database.
+ */
 export function requireUniqueNames({ spec, generation }: ClusterState, changes: DeclaredChanges): void {
   const after = changedDeclaration(spec.declared, changes, generation + 1);
   const flaw = validateLoginNames(after);
@@ -41,7 +47,8 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
   const slots = declaredLogicalSlots(after ?? undefined);
   for (const { name, database } of slots) {
     const owner = slots.find((each) => each.name === name && each.database !== database);
-    // Earlier releases accepted such a pair, and it must not block other changes.
+    // Earlier releases accepted two slots of the same name, and such an existing pair must not block other
+    // changes.
     if (owner === undefined || before.some((each) => each.name === name && each.database === database))
       continue;
     throw conflict(
@@ -53,8 +60,9 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
 }
 
 /**
- * Asks the primary's PostgreSQL whether sessions can start with the new settings. If it does not answer, the
- * declaration is committed all the same, and its state shows the error later.
+ * Asks the primary's PostgreSQL whether sessions can start with the new settings. Before the cluster is
+ * initialized, it asks the PostgreSQL programs of one host. Without an answer the declaration is accepted all
+ * the same, and its state shows any error later.
  *
  * @throws {ApiProblem} 422 with the parameter, the reason and the accepted values.
  */
@@ -78,14 +86,14 @@ export async function requireSettings(
   }
 }
 
-/** Settings in the form of PostgreSQL's catalogs. */
+/** Converts the values of settings to texts, as PostgreSQL's catalogs have them. */
 export function textsOf(settings: Readonly<Record<string, string | number | boolean | null>>): RoleSettings {
   return Object.fromEntries(
     Object.entries(settings).map(([name, value]) => [name, value === null ? null : textOfValue(value)]),
   );
 }
 
-/** PostgreSQL cannot have such a role or database. */
+/** Returns the 422 error for a role or database that PostgreSQL cannot have. */
 export function invalidSpec(kind: "role" | "database", name: string, flaw: string): ApiProblem {
   return new ApiProblem({
     status: 422,
@@ -95,7 +103,7 @@ export function invalidSpec(kind: "role" | "database", name: string, flaw: strin
   });
 }
 
-/** The change gives rights like a superuser's, which needs `admin`. */
+/** Returns the error for a change that can give the rights of a superuser, and so needs the scope `admin`. */
 export function tooPowerful(name: string, guarded: readonly string[], caller: Caller): ApiProblem {
   return lacksScope(
     `${name}: ${guarded.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,

@@ -1,6 +1,6 @@
 /**
- * The routes of declared roles and databases (`roadmap/0007-declared-roles.md`). Both have the same seven; a
- * `DeclaredKind` describes the differences.
+ * Builds the routes of declared roles and databases (`roadmap/0007-declared-roles.md`). Both have the same
+ * seven routes, and a `DeclaredKind` describes the differences.
  */
 
 import type { Static, TSchema } from "@sinclair/typebox";
@@ -30,14 +30,17 @@ type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSche
 type Reading = Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state">;
 type Drift = "correct" | "report";
 type Absence = Pick<RoleSpec, "isAbsent" | "isOnce">;
-/** What the caller may not see, and the time of the answer. */
+/**
+ * What an answer depends on besides the cluster state: which settings are masked for the caller, and the
+ * present time.
+ */
 export type View = { readonly hides: Hides; readonly now: string };
 
 export interface DeclaredKind<K extends Key, S extends Schemas> {
   readonly noun: "role" | "database";
-  /** The name in the spec, in paths, and in documents with several. */
+  /** The name of the collection in the spec, in paths, and in documents that list several declarations. */
   readonly key: K;
-  /** A name for the examples. */
+  /** A role or database name for the examples in the OpenAPI document. */
   readonly example: string;
   readonly schemas: S;
   readonly texts: Readonly<
@@ -46,7 +49,9 @@ export interface DeclaredKind<K extends Key, S extends Schemas> {
   /** The description of `?drop=true`. */
   readonly dropText: string;
   /**
-   * @throws {ApiProblem} 422 for something that PostgreSQL cannot have, 403 if the caller's scopes are not enough.
+   * Returns the declarations that result from the requests.
+   * @throws {ApiProblem} 422 for something that PostgreSQL cannot have, 403 if the caller's scopes are not
+   * enough.
    */
   readonly specsOf: (
     ports: ApiPorts,
@@ -60,11 +65,14 @@ export interface DeclaredKind<K extends Key, S extends Schemas> {
 
 interface Declaration<Request> {
   readonly requests: Requests<Request>;
-  /** Those that the request does not name are no longer declared. */
+  /** True if the request is the complete list, so that the declarations that it omits are removed. */
   readonly isWhole?: boolean;
-  /** As in `DeclaredChanges`. */
+  /**
+   * True if the request is an explicit drop (`?drop=true`). It drops whatever has the name now, even if an
+   * earlier drop of that name was applied.
+   */
   readonly isOrder?: boolean;
-  /** Replaces each declaration as a whole, instead of the fields that are sent. */
+  /** True if each request replaces the whole declaration, and not only the fields that it contains. */
   readonly isReplaced?: boolean;
   readonly drift?: Drift | undefined;
 }
@@ -158,9 +166,11 @@ async function declareAll<K extends Key, S extends Schemas>(
   const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
   const entries = Object.entries<Absence | null>(specs).flatMap(([name, spec]) => {
     const isKeptAbsent = present[name]?.isAbsent === true && present[name].isOnce !== true;
-    // Tools send their declarations again and again. That is no new order to drop whatever has the name now.
+    // Tools send their declarations again and again. A repeated `state: absent` is no new request to drop
+    // whatever has the name now.
     if (!isOrder && spec?.isAbsent === true && isKeptAbsent) return [];
-    // An order does not weaken what a file has declared.
+    // An explicit drop applies to one role only (`isOnce`). It must not weaken an existing `state: absent`,
+    // which also drops later roles of that name.
     const isOnce = isOrder && kind.noun === "role" && !isKeptAbsent && state.featureLevel >= 8;
     return [[name, isOnce ? { ...spec, isOnce } : spec] as const];
   });
@@ -194,7 +204,7 @@ async function describeAll<K extends Key, S extends Schemas>(
   };
 }
 
-/** @throws {ApiProblem} 404 if it is not declared. */
+/** Describes one declared role or database. @throws {ApiProblem} 404 if the name is not declared. */
 export async function describeOne<K extends Key, S extends Schemas>(
   call: Reading,
   kind: DeclaredKind<K, S>,

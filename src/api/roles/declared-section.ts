@@ -1,4 +1,4 @@
-/** The spec's section `declared`: roles and databases. */
+/** The spec's section `declared`, which holds the managed roles and databases. */
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { mapValues, own } from "../../base/records.ts";
@@ -60,7 +60,8 @@ export const declared = section("declared", {
     databases: mapValues(databases, (database) => describeDatabaseSpec(database, hides)),
   }),
   read({ drift, roles = {}, databases = {} }, { state, caller, hasPasswords = false }) {
-    // The state machine counts them too, but only after each was converted and checked, and not in a dry run.
+    // The state machine enforces this limit too, but only after every declaration was converted and checked,
+    // and not in a dry run.
     if (Object.keys(roles).length + Object.keys(databases).length > DECLARED_MAX)
       throw outcomeProblem({ ok: false, code: "too-many-declared" });
     const present = state.spec.declared;
@@ -109,14 +110,18 @@ export const declared = section("declared", {
 });
 
 /**
- * After a recovery or a promotion with a loss the data may be newer than the declarations, and guacamole has set `report`. The file that is
- * applied again knows nothing of that, and must not bring old passwords back.
+ * Returns the drift policy for a spec that names none. After a recovery or a promotion with data loss, the
+ * data may be newer than the declarations, so guacamole has set `report`. That policy is kept then: a spec
+ * file that is applied again knows nothing of this, and must not bring old passwords back.
  */
 function unsaidDrift({ spec, epochFloor, declaredUnsureAtMs }: ClusterState): DeclaredSpec["drift"] {
   return epochFloor === undefined && declaredUnsureAtMs === undefined ? undefined : spec.declared?.drift;
 }
 
-/** The drops that commands have ordered are no part of a file: as `state: absent` they would take every later role, too. */
+/**
+ * Separates the one-time drops of roles (`orders`) from the other declarations (`lasting`). One-time drops
+ * are no part of a spec file, because as `state: absent` they would drop every later role of that name too.
+ */
 function splitOrders(roles: DeclaredSpec["roles"] = {}) {
   const { orders = [], lasting = [] } = Object.groupBy(Object.entries(roles), ([, { isOnce }]) =>
     isOnce === true ? "orders" : "lasting",
@@ -125,8 +130,8 @@ function splitOrders(roles: DeclaredSpec["roles"] = {}) {
 }
 
 /**
- * An earlier version with the present logins of rotated roles, and the present orders to drop one. A rollback must neither bring back an
- * expired password, nor repeat a drop.
+ * Returns an earlier version of the spec with the present logins of rotated roles, and with the present
+ * one-time drops of roles. A rollback must neither bring back an expired password nor repeat a drop.
  */
 export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
   if (earlier.declared?.roles === undefined) return earlier;
@@ -138,7 +143,10 @@ export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): C
   return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
 }
 
-/** An earlier version without its drops of objects that hold data, unless they are declared now: they meant the objects of that time. */
+/**
+ * Returns an earlier version of the spec without its drops of databases and extensions, unless the present
+ * spec declares the same drop. The earlier drops meant the objects of that time, and these objects hold data.
+ */
 export function withoutPastDrops(
   earlier: ClusterSpec,
   present: ClusterSpec,
@@ -207,13 +215,19 @@ function databaseFrom(
   };
 }
 
-/** An unchanged declaration keeps its author and version, so it needs no new permission. */
+/**
+ * Returns the present declaration if the new one has the same fields. An unchanged declaration keeps its
+ * `isTrusted` and its generation, so it needs no new permission.
+ */
 function sameOr<Spec extends RoleSpec | DatabaseSpec>(before: Spec | null, spec: Spec): Spec {
   const fieldsOf = ({ since: _, isTrusted: __, ...rest }: Spec) => rest;
   return before !== null && isSameJson(fieldsOf(before), fieldsOf(spec)) ? before : spec;
 }
 
-/** A spec file is often in git, so it must not contain passwords. */
+/**
+ * Returns the verifier for a role's `password` in a spec. A spec file is often in git, so a password in plain
+ * text is refused.
+ */
 function verifierOf(name: string, password: string | null, before: RoleSpec | null): string | null {
   if (password === null || isScramVerifier(password)) return password;
   if (password !== MASK)
@@ -228,7 +242,10 @@ function verifierOf(name: string, password: string | null, before: RoleSpec | nu
 
 type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;
 
-/** The same goes for publishers' passwords. */
+/**
+ * Refuses a publisher's password in plain text, because a spec file is often in git. Otherwise returns the
+ * subscriptions unchanged.
+ */
 function withoutPasswords(database: string, subscriptions: Subscriptions): Subscriptions {
   const plain = Object.entries(subscriptions).find(
     ([, each]) => each?.password !== undefined && each.password !== MASK,
@@ -241,7 +258,7 @@ function withoutPasswords(database: string, subscriptions: Subscriptions): Subsc
   );
 }
 
-/** The differences between two declarations; null if there are none. */
+/** Returns the changes that lead from the present declarations to the target, or null if there are none. */
 export function declaredChanges(
   present: DeclaredSpec | undefined,
   target: DeclaredSpec | undefined,

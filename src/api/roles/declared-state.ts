@@ -1,3 +1,4 @@
+/** Finds out from the report of the primary's member whether declared roles and databases are in effect. */
 import type { Result } from "../../base/result.ts";
 import { DECLARED_REPORT } from "../../cluster/roles/calls.ts";
 import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
@@ -5,19 +6,22 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { askPrimary } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
-/** Whether declarations are in effect, as the primary's member reports. */
+/** Whether one declaration is in effect on the primary, and the reason if it is not. */
 
 export interface ItemState {
   readonly state: "in-force" | "pending" | "impossible" | "drift" | "unknown";
   readonly reason: string | null;
 }
 
-/** The error says why the state is unknown. */
+/** Asks the primary's member for its report on the declarations. An error says why their state is unknown. */
 export function askReport(ports: ApiPorts, snapshot: ClusterSnapshot) {
   return askPrimary(ports, snapshot, DECLARED_REPORT, null);
 }
 
-/** Looks up the state of single items. */
+/**
+ * Returns a function that finds the state of one declaration in the report. Its argument `since` is the
+ * generation of the declaration's last change.
+ */
 export function statesIn(
   report: Result<DeclaredReport, string>,
 ): (item: DeclaredItem, since: number) => ItemState {

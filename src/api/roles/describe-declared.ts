@@ -1,4 +1,4 @@
-/** Declared roles and databases in the form of a request, with masked secrets. */
+/** Describes declared roles and databases in the form of a request, with masked secrets. */
 import { mapValues } from "../../base/records.ts";
 import type { DatabaseSpec, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
 import { type Hides, MASK, maskedSetting } from "../../cluster/spec/secrets.ts";
@@ -33,7 +33,7 @@ export function describeDatabaseSpec(
   ]);
   return {
     ...(isAbsent === true ? { state: "absent" as const } : {}),
-    // A copy, because the cluster state must not be modified.
+    // The fields are copied, because the cluster state must not be modified.
     ...(structuredClone(rest) as DatabaseRequest),
     ...(subscriptions === undefined ? {} : { subscriptions: Object.fromEntries(shown) }),
     ...(settings === undefined ? {} : { settings: maskedValues(settings, hides) }),

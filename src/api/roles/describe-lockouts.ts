@@ -1,4 +1,6 @@
-/** Logins that a rotation has locked out: of a password, or of the cluster's CA. */
+/**
+ * Warns of logins that may be locked out by a rotation, either of a role's password or of the cluster's CA.
+ */
 import { covers } from "../../cluster/hba/hba-lint.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { tokenOf } from "../../cluster/hba/hba-text.ts";
@@ -35,7 +37,10 @@ export function describeLockouts(state: ClusterState, wallMs: number): Warning[]
   return [...missed, ...ended];
 }
 
-/** The numbers of the rules that name a rotated role or one of its logins, unless such a rule applies to `login` too. */
+/**
+ * Returns the numbers of the `pg_hba.conf` rules that name a rotated role or one of its logins, unless a rule
+ * with the same method covers the same connections for `login`.
+ */
 export function rulesMissing(role: string, login: string, rules: readonly HbaRule[]): number[] {
   const family = [role, loginName(role, "a"), loginName(role, "b")];
   const names = ({ users }: HbaRule) => users.map(tokenOf);

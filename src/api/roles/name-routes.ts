@@ -1,4 +1,6 @@
-/** The names on the primary, with which a client notices a mistyped one. */
+/**
+ * The route that lists the names of the objects on the primary, so that a client can notice a mistyped name.
+ */
 import { t } from "elysia";
 import { OBJECT_NAMES } from "../../cluster/roles/calls.ts";
 import { askPrimary } from "../http/ask-primary.ts";

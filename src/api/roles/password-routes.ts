@@ -1,4 +1,7 @@
-/** For a client that computes verifiers itself, and is to change nothing if the password is the present one (`same-password.ts`). */
+/**
+ * The routes for a client that computes SCRAM verifiers itself. With them, setting the password that a role
+ * already has changes nothing (`same-password.ts`).
+ */
 import { t } from "elysia";
 import { isScramVerifier } from "../../base/scram.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -68,7 +71,8 @@ export const passwordRoutes = [
         throw invalidInput("Both fields must be SCRAM-SHA-256 verifiers. Nothing was changed.");
       const present = (await presentOf(call))?.verifier ?? "";
       const saltOf = (each: string) => each.slice(0, each.lastIndexOf("$"));
-      // If the primary does not say, the present salt is right for the same password and for another.
+      // The new salt is used only if the password is known to differ. If the present verifier is unknown, the
+      // verifier with the present salt is correct for both the same password and another one.
       const isOther =
         saltOf(present) === saltOf(body.withPresentSalt) && !isSameText(present, body.withPresentSalt);
       const password = isOther ? body.verifier : body.withPresentSalt;

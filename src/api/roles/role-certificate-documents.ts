@@ -1,13 +1,12 @@
+/** The schemas of the API's requests and answers for the client certificates of roles. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, instant } from "../http/schema.ts";
 
-/** Schemas of role certificates. */
-
 export const CERTIFICATE_SECONDS_DEFAULT = 90 * 86_400;
 const SECONDS_MAX = 366 * 86_400;
 
-/** A valid request, so that the example works. Its private key no longer exists. */
+/** A valid certificate request, so that the example works. Its private key no longer exists. */
 const EXAMPLE_REQUEST = `-----BEGIN CERTIFICATE REQUEST-----
 MIHHMHACAQAwDjEMMAoGA1UEAwwDYXBwMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcD
 QgAEiPgk5tyJQlqskHKM9c67aa7EYijbS0U11cjfm0rux7/LY52fyGHvcFOJBj1F

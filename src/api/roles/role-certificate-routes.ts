@@ -29,7 +29,10 @@ import { requireRole } from "./role-requests.ts";
 const REVOKED =
   "Each member's PostgreSQL refuses it within seconds, without a restart; `pendingOn` names members that may still accept it. This is final: issue a new one if needed.";
 
-/** Client certificates for PostgreSQL's roles, signed by the cluster's CA (`roadmap/0014-identity.md`). */
+/**
+ * The routes of client certificates for PostgreSQL's roles, which the cluster's CA signs
+ * (`roadmap/0014-identity.md`).
+ */
 export const roleCertificateRoutes = [
   read("GET /v1/access/roles/:name/certificate", {
     scope: "viewer",
@@ -57,7 +60,7 @@ export const roleCertificateRoutes = [
       const signed = await ports.signRole(signer, { csrPem: body.csrPem, role, expiresAtMs: untilMs });
       if (!signed.ok) throw invalidField("csrPem", signed.error, "Nothing was issued.");
       const { certificatePem, serial, authority, expiresAtMs } = signed.value;
-      // It is handed out only after it is recorded.
+      // The certificate is handed out only after it is recorded, so that it can always be revoked.
       await commit({ kind: "note-role-certificate", role, serial, authority, expiresAtMs });
       const after = readSnapshot(ports);
       const serverIssuers = [...ownIssuers(after)];
@@ -113,7 +116,10 @@ export const roleCertificateRoutes = [
   }),
 ];
 
-/** @param name null: all roles. */
+/**
+ * Describes the certificates that have not expired and whose CA is still trusted.
+ * @param name the role, or null for all roles.
+ */
 function describeOf(
   snapshot: ClusterSnapshot,
   { clock }: ApiPorts,
@@ -148,10 +154,11 @@ function describeOf(
 }
 
 /**
- * A certificate is as good as a password, so it needs the same scope as setting the role's password.
+ * Whoever has a certificate can log in as the role, so issuing one needs the same scope as setting the role's
+ * password.
  *
- * @throws {ApiProblem} 422 for an invalid name, 404 for a role that is not declared, 403, and 409 if the role's
- *   rights are unknown.
+ * @throws {ApiProblem} 422 for an invalid name, 404 for a role that is not declared, 403 if the caller's
+ * scopes are not enough, and 409 if the role's rights are unknown.
  */
 async function requireMayIssue(
   ports: ApiPorts,
@@ -181,7 +188,7 @@ async function requireMayIssue(
   );
 }
 
-/** Reasons why PostgreSQL may not accept the certificate yet. */
+/** Returns the reasons why PostgreSQL may not accept the certificate, now or later. */
 function notices(name: string, authority: string, { spec, authorityChange }: ClusterState): string[] {
   const role = roleSpecOf(spec.declared, name);
   const rules = spec.access?.hba ?? [];

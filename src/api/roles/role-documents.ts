@@ -1,10 +1,9 @@
+/** The schemas of the API's requests and answers for declared roles. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { DECLARED_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
 import { OVERLAP_SECONDS_DEFAULT, OVERLAP_SECONDS_MAX } from "../../cluster/roles/login-pair.ts";
 import { closed } from "../http/schema.ts";
-
-/** Schemas of declared roles. */
 
 const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
   t.Optional(t.Union([schema, t.Null()], { description }));
@@ -234,5 +233,5 @@ export type RoleRequest = Static<typeof RoleRequestSchema>;
 export type RoleDocument = Static<typeof RoleSchema>;
 export type RolesDocument = Static<typeof RolesSchema>;
 
-/** The parameter of paths that name a role. */
+/** The path parameter of the routes that concern one role. */
 export const ROLE_PARAM = { name: t.String({ minLength: 1, maxLength: 200, examples: ["app"] }) };

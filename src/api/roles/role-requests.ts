@@ -1,4 +1,7 @@
-/** Checks a request for a role, merges it with the present declaration, and replaces the password by its verifier. */
+/**
+ * Checks a request for a role, merges it with the present declaration, and replaces the password by its
+ * verifier.
+ */
 
 import { mapValues, own } from "../../base/records.ts";
 import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
@@ -49,12 +52,13 @@ export async function requestedRoles(
   return Object.fromEntries(specs);
 }
 
-/** A spec with verifiers in place of its roles' passwords. */
+/** Returns the spec with a verifier in place of each role's password. */
 export async function withVerifiers<Body extends { readonly declared?: DeclaredBody | null }>(
   { ports, caller, state }: Pick<ClusterCall, "ports" | "caller" | "state">,
   body: Body,
 ): Promise<Body> {
-  // Hashing is slow on purpose, and whether a password is the present one is a secret.
+  // The scope is checked first, because hashing is slow on purpose, and because the result reveals whether a
+  // password is the present one.
   if (!mayDo(caller.scopes, "access"))
     throw lacksScope(`Passwords need a token of scope 'access'; this one has ${scopesText(caller)}.`);
   const { roles } = body.declared ?? {};
@@ -72,7 +76,10 @@ interface DeclaredBody {
   readonly roles?: Readonly<Record<string, RoleRequest>>;
 }
 
-/** For the roles with a password in plain text, by name. */
+/**
+ * Returns a verifier, by role name, for each request that has a password in plain text. A role's present
+ * verifier is reused if it matches.
+ */
 async function verifiersOf(
   ports: ApiPorts,
   caller: Caller,
@@ -109,7 +116,11 @@ function isPlain(password: string | null | undefined): password is string {
   return typeof password === "string" && !isScramVerifier(password);
 }
 
-/** The request without its password, and with the present values for masks. @throws {ApiProblem} 422 for an invalid time or mask. */
+/**
+ * Converts a request to the fields of a declaration, without its password, and with the present value in
+ * place of each masked setting.
+ * @throws {ApiProblem} 422 for an invalid time or mask.
+ */
 export function roleFieldsOf(
   name: string,
   request: RoleRequest,
@@ -131,7 +142,10 @@ export function roleFieldsOf(
   };
 }
 
-/** The verifier that is stored. @throws {ApiProblem} 422 for a password that no client can send. */
+/**
+ * Returns the verifier to store for a password. A verifier is returned unchanged.
+ * @throws {ApiProblem} 422 for an MD5 hash, or for a password that no client can send.
+ */
 export async function verifierOf(ports: ApiPorts, state: ClusterState, name: string, password: string) {
   const iterations = isPlain(password) ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
   return asVerifier(ports, name, password, iterations);
@@ -155,7 +169,7 @@ async function asVerifier<P extends string | null>(
   return scramVerifier(password, ports.newSalt(SCRAM_SALT_BYTES), iterations);
 }
 
-/** The iterations that the server uses; PostgreSQL's default if it does not answer. */
+/** Returns the primary's `scram_iterations`, or PostgreSQL's default if the primary does not answer. */
 async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promise<number> {
   if (reign === null) return SCRAM_ITERATIONS;
   const answer = await ports.ask(reign.primaryId, READ_SETTINGS, { names: ["scram_iterations"] });

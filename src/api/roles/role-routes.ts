@@ -1,3 +1,4 @@
+/** The routes of declared roles. `declared-routes.ts` builds them from the description in this file. */
 import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type DeclaredKind, declaredRoutes, type View } from "./declared-routes.ts";

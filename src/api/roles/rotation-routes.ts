@@ -28,8 +28,8 @@ import { requireRole, verifierOf } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
 
 /**
- * Password rotation: two logins of a role take turns, so that the old password keeps working for a while
- * (`roadmap/0013-login-pairs.md`).
+ * The routes of password rotation. Two logins of a role alternate, so that the old password keeps working for
+ * a while (`roadmap/0013-login-pairs.md`).
  */
 export const rotationRoutes = [
   specChange("POST /v1/access/roles/:name/rotation", {
@@ -134,7 +134,10 @@ function trusted(caller: Caller, role: RoleFields): RoleFields {
   return mayDo(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
 }
 
-/** A rule that names only the role does not match its logins. */
+/**
+ * Returns a notice if a `pg_hba.conf` rule misses the new login. A rule that names only the role does not
+ * match its logins.
+ */
 function notices(role: string, login: string, rules: readonly HbaRule[]): string[] {
   return rulesMissing(role, login, rules).length > 0
     ? [`pg_hba.conf rules that name ${role} do not match the login ${login}: write +${role} in them instead.`]

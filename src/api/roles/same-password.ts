@@ -1,6 +1,7 @@
 /**
- * Setting the password that a role has changes nothing. A verifier with another salt would be another password to a pooler, which logs in to
- * servers with keys that it has from its clients.
+ * Ensures that setting the password that a role already has keeps its verifier. PgBouncer logs in to servers
+ * with SCRAM keys that it gets from its clients, so it treats a verifier with another salt as another
+ * password.
  */
 
 import { type ScramSalt, saltOf, scramVerifier } from "../../base/scram.ts";
@@ -13,7 +14,10 @@ import { askStandings } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/seal.ts";
 
-/** A role can choose its own verifier, and with it how long a comparison takes. */
+/**
+ * Verifiers with more iterations are not compared. A role can set its own verifier, and could otherwise
+ * decide how long a comparison takes.
+ */
 const ITERATIONS_MAX = 1_000_000;
 
 export interface PresentVerifier extends ScramSalt {
@@ -21,8 +25,8 @@ export interface PresentVerifier extends ScramSalt {
 }
 
 /**
- * By role: the primary's verifier if the cluster has poolers and it answers, else the declared one. A caller learns nothing of a role whose
- * password it may not set.
+ * Returns the present verifier of each role: the one on the primary if the cluster has poolers and the
+ * primary answers, and otherwise the declared one. A role whose password the caller may not set is left out.
  */
 export async function presentVerifiers(
   ports: ApiPorts,
@@ -52,7 +56,10 @@ export async function presentVerifiers(
   );
 }
 
-/** The present verifier, if it is of this password, and no weaker than a new one would be. Null: a new one is needed. */
+/**
+ * Returns the present verifier if it matches the password and has at least as many iterations as a new one
+ * would. Returns null if a new verifier is needed.
+ */
 export async function keptVerifier(
   present: PresentVerifier | undefined,
   password: string,

@@ -1,10 +1,19 @@
-/** A port that belongs to another program for now, and is opened as soon as that has given it up. */
+/**
+ * Waits for a port that another program still uses, and opens the port as soon as that program has released
+ * it.
+ */
 import type { Result } from "../../base/result.ts";
 
 export interface PortClaim {
-  /** `theirs`: it is to be closed. `lent`: open, and may have to be given back. `ours`: for good. Null: not known now. */
+  /**
+   * Returns who is entitled to the port, or null if that is currently unknown.
+   *
+   * - `theirs`: The other program is, so the member's listener must be closed.
+   * - `lent`: The member may listen, but may have to give the port back.
+   * - `ours`: The member has the port permanently.
+   */
   readonly whose: () => "theirs" | "lent" | "ours" | null;
-  /** Each change, and each new reason why it could not be opened. */
+  /** Called whenever the port is opened or closed, and for each new reason why it could not be opened. */
   readonly onChange: (isOpen: boolean, problem: string | null) => void;
 }
 
@@ -12,7 +21,10 @@ interface Closable {
   stop(isAbrupt: boolean): Promise<void>;
 }
 
-/** A load balancer gives a server up after some seconds without an answer. */
+/**
+ * The interval is short, because a load balancer marks a server as down after a few seconds without a
+ * response.
+ */
 const LOOK_MS = 100;
 
 export class AwaitedPort {
@@ -34,7 +46,10 @@ export class AwaitedPort {
     }, LOOK_MS);
   }
 
-  /** It is open, and is not given back. Only then may a process that outlives this one share it. */
+  /**
+   * Whether the port is open and will not be given back. Only then may the supervisor, which outlives this
+   * process, share the port.
+   */
   get isOurs(): boolean {
     return this.#isOurs;
   }

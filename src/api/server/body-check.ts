@@ -2,15 +2,16 @@ import { CloneType } from "@sinclair/typebox";
 import { getSchemaValidator, type TSchema } from "elysia";
 import { invalidRequest } from "./invalid-request.ts";
 
-/** @throws {ApiProblem} 422 if the body does not match its route's schema. */
+/** Validates a request body. @throws {ApiProblem} 422 if the body does not match its route's schema. */
 export type BodyCheck = (body: object) => void;
 
 /**
- * Checks a body before the router does. The router's own error holds the whole body, indented, and once more for each of up to 64 wrong
- * fields: hundreds of times the size of what was sent.
+ * Creates a check that validates a body before the router does. The router's own error would contain the
+ * whole body, indented, and another copy for each of up to 64 invalid fields. That can be hundreds of times
+ * the size of the request.
  */
 export function bodyCheck(schema: TSchema): BodyCheck {
-  // Compiled on first use: most members are never asked on most routes.
+  // The validator is compiled on first use, because most members never receive a request on most routes.
   let validator: ReturnType<typeof validatorOf> | null = null;
   return (body) => {
     validator ??= validatorOf(schema);
@@ -18,14 +19,20 @@ export function bodyCheck(schema: TSchema): BodyCheck {
   };
 }
 
-/** Made as the router makes its own, so that what passes here passes there. */
+/**
+ * Builds the validator in the same way as the router, so that a body that passes this check also passes the
+ * router's.
+ */
 function validatorOf(schema: TSchema) {
   const copy = CloneType(schema);
   checkAllKeys(copy);
   return getSchemaValidator(copy, { normalize: false });
 }
 
-/** A record matches its keys with `^(.*)$`. Under a key with a line break it would take any value, of any depth. */
+/**
+ * Makes every record in a schema validate the values of all its keys. TypeBox matches a record's keys with
+ * `^(.*)$`, so a key with a line break could otherwise hold any value, nested to any depth.
+ */
 function checkAllKeys(part: unknown): void {
   if (typeof part !== "object" || part === null) return;
   for (const each of Object.values(part)) checkAllKeys(each);

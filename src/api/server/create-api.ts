@@ -1,3 +1,8 @@
+/**
+ * The path of an API request up to its endpoint. The steps are: refuse cross-site writes, find the route,
+ * authenticate and authorize the caller, read and validate the body, and check the Idempotency-Key. Only a
+ * request that has passed all of them reaches an endpoint.
+ */
 import { hashJson } from "../../base/json-hash.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
@@ -31,14 +36,19 @@ import { AuthorizedRequest, createRouter } from "./router.ts";
 const KEYS_MAX = 1_000;
 
 const SAFE: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
-/** `none`: the user opened the address directly. */
+/**
+ * The values of the `Sec-Fetch-Site` header that are allowed for writes. `none` means that the user opened
+ * the address directly.
+ */
 const OWN_SITE: ReadonlySet<string> = new Set(["same-origin", "none"]);
 
 /** The HTTP API as a function from request to response. `listenApi` opens the ports. */
 export interface Api {
   /**
-   * @param addressOf the client's IP address; null over a Unix socket. Only called for some requests.
-   * @param shown the connection's verified client certificate; null or absent: none.
+   * Answers one request.
+   * @param addressOf returns the client's IP address, or null over a Unix socket. It is called only for some
+   * requests.
+   * @param shown the connection's verified client certificate, or null or absent if there is none.
    */
   handle(
     request: Request,
@@ -47,18 +57,24 @@ export interface Api {
     shown?: ShownCertificate | null,
   ): Promise<Response>;
   /**
-   * Records a connection whose client certificate was rejected, before it could send a request.
+   * Records a connection whose client certificate was rejected before the client could send a request.
    *
-   * @param why is only called if the reason is recorded.
+   * @param why returns the reason. It is called only if the rejection is recorded.
    */
   turnedAway(address: string, why: () => string): void;
-  /** Answers a GET of this member's own as it would one with the scope `viewer`, who is shown no secret. */
+  /**
+   * Answers a GET request from within this member as if the caller had the scope `viewer`, so the response
+   * contains no secret.
+   */
   view(path: string): Promise<Response>;
-  /** What the supervisor needs to answer health checks while this member does not run. */
+  /** Returns what the supervisor needs to answer health checks while this member is not running. */
   health(): HealthNotice;
 }
 
-/** Never throws and never rejects: every error becomes a problem document. */
+/**
+ * Creates the API. Its request handlers never throw or reject, because every error becomes a problem
+ * document.
+ */
 export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   const tokenUse = new TokenUse(ports);
   const watch = new RequestWatch(ports);
@@ -71,11 +87,15 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   const routes = new RouteTable(endpoints);
   const usedKeys = new UsedKeys();
 
-  /** Null: the request has no ticket. @throws {ApiProblem} 401 or 403 unless the ticket opens the endpoint. */
+  /**
+   * Returns the caller that a web console ticket identifies, or null if the request has no ticket.
+   * @throws {ApiProblem} 401 or 403 unless the ticket gives access to the endpoint.
+   */
   function callerByTicket(request: Request, endpoint: Endpoint, attempt: Attempt): Caller | null {
     const bearer = bearerIn(request.headers.get("authorization"));
     if (bearer === null || !isTicket(bearer)) return null;
-    // In the text of the request, which members of earlier releases store unchanged.
+    // The console is named in the request's text, because members of earlier releases store that text
+    // unchanged.
     attempt.request += " (console)";
     const caller = tickets.callerBy(bearer);
     attempt.byName = caller.name ?? null;
@@ -91,7 +111,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   ): Promise<Response> {
     const { method } = request;
     const { search } = attempt.target;
-    // Monitoring that was made for Patroni uses neither TLS nor a token.
+    // Monitoring that was set up for Patroni scrapes `/metrics` without TLS and without a token.
     const isScrape = origin === "in-clear" && attempt.target.pathname === "/metrics";
     const pathname = isScrape ? PATRONI_METRICS_PATH : attempt.target.pathname;
     if (origin === "in-clear" && !isHealthCheck(method, pathname)) throw tlsRequired();
@@ -100,13 +120,15 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     const { scope: need, takes, isSecret = false } = endpoint;
     attempt.isSecret = isSecret;
     const tokens = ports.consensus()?.state.tokens ?? null;
-    // While this member starts it does not know the tokens yet, so it must not call one wrong.
+    // While this member is starting, it does not know the tokens yet, so it must not reject a token as
+    // invalid.
     const needsToken = origin === "network" && need !== "none" && need !== "local";
     if (tokens === null && needsToken && ports.memberId() !== null) throw startingProblem();
     const authorization = request.headers.get("authorization");
     const ticketed = needsToken ? callerByTicket(request, endpoint, attempt) : null;
     const vouched = needsToken && ticketed === null ? gate.callerIn(authorization, shown) : null;
-    // Only these can be recorded after a wait, when the connection may be closed.
+    // Only these requests can be recorded after an `await`, when the connection may be closed and its address
+    // lost. Their address is therefore read in advance.
     const mayBeRecorded =
       vouched !== null || attempt.isWrite || (need === "none" ? !isHealthCheck(method, pathname) : isSecret);
     const address = mayBeRecorded ? attempt.learnAddress() : null;
@@ -124,7 +146,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
       : null;
     attempt.body = body?.value ?? null;
     if (body !== null) checkBody?.(body.value);
-    // Without `accept` there is no HTML page. Its links would not work on a port without TLS.
+    // Removing the `accept` header prevents an HTML response, whose links would not work on a port without
+    // TLS.
     if (origin === "in-clear") headers.delete("accept");
     if (attempt.isWrite) {
       headers.set("content-type", "application/json");
@@ -139,7 +162,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
       ...(member === null ? {} : { member }),
       ...(caller.name === undefined ? {} : { callerName: caller.name }),
     };
-    // The host name has to be long enough: the router looks for the path from the 11th character on.
+    // The host name has to be long enough, because the router searches for the path from the URL's 11th
+    // character on.
     const url = `http://localhost${pathname}${search}`;
     const checked = new AuthorizedRequest({ ...caller, asked }, url, {
       method,
@@ -155,7 +179,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     return answered;
   }
 
-  /** Answers a request, and records refusals. */
+  /** Answers a request, turns an error into a problem document, and passes the result to the audit. */
   async function watched(
     request: Request,
     origin: Origin,
@@ -171,7 +195,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
       const problem = toProblem(ports.log, error);
       attempt.by ??= problem.parts.by ?? null;
       attempt.why = problem.parts.why ?? null;
-      // The caller is known but lacks the scope: the audit trail names the fields that the request would have changed.
+      // The caller is known but lacks the scope. The body is read anyway, so that the audit trail can name
+      // the fields that the request would have changed.
       if (problem.parts.status === 403 && attempt.isWrite && attempt.by !== null)
         attempt.body ??= await readInTime(ports, request, { takes: "text", limits: USUAL_LIMITS }).then(
           ({ value }) => value,
@@ -221,7 +246,10 @@ function limitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimi
   return maySendBulk(caller) ? BULK_LIMITS : USUAL_LIMITS;
 }
 
-/** Other unknown parameters are ignored. With this one, the change that somebody only wanted to try would be made. */
+/**
+ * Refuses `dryRun` on a write that has no dry run. Other unknown query parameters are ignored, but ignoring
+ * `dryRun` would carry out a change that the caller only wanted to test.
+ */
 function refuseUnknownDryRun({ kind, query = {} }: Endpoint, { searchParams }: URL): void {
   if (kind === "read" || "dryRun" in query) return;
   if (searchParams.getAll("dryRun").every((value) => value === "false")) return;
@@ -235,8 +263,8 @@ function refuseUnknownDryRun({ kind, query = {} }: Endpoint, { searchParams }: U
 const REASON_LENGTH_MAX = 200;
 
 /**
- * The reason for a change: the header `X-Reason`, percent-encoded unless it is ASCII. It is shown in the history and
- * in the audit trail.
+ * Returns the reason for a change from the header `X-Reason`, which is percent-encoded unless it is ASCII.
+ * The reason is shown in the history and in the audit trail.
  */
 function reasonIn(request: Request): { readonly reason?: string } {
   const reason = request.headers.get("x-reason")?.trim() ?? "";
@@ -248,19 +276,23 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    // Somebody typed the header, without encoding it.
+    // The header was probably typed by hand, without percent-encoding.
     return text;
   }
 }
 
 /**
- * The bodies that were sent with each Idempotency-Key: the first answer would be wrong for another body. A member knows
- * only the requests that it got since its start.
+ * Remembers a hash of the body that was sent with each Idempotency-Key, because the first response would be
+ * wrong for a different body. A member knows only the requests that it has received since its start.
  */
 class UsedKeys {
   readonly #bodies = new Map<string, string>();
 
-  /** @param sender the caller, the method and the path. @throws {ApiProblem} 422 if the key stands for another request. */
+  /**
+   * Refuses a key that was used before with a different body.
+   * @param sender the caller, the method and the path.
+   * @throws {ApiProblem} 422 if the key belongs to another request.
+   */
   refuseOther(sender: string, key: string, body: object): void {
     const known = this.#bodies.get(`${sender} ${key}`);
     if (known === undefined || known === hashJson(body)) return;
@@ -282,12 +314,11 @@ class UsedKeys {
   }
 }
 
-// A browser sends its user's client certificate with every request, including those that a page of another site
-// starts. Such a page must not change anything.
-
 /**
- * @throws {ApiProblem} 403 for a write that a page of another site started. Programs other than browsers send none of
- *   these headers.
+ * Refuses a write that a web page of another site has started. A browser sends its user's client certificate
+ * with every request, including the requests that such a page starts. Programs other than browsers send
+ * neither `Sec-Fetch-Site` nor `Origin`, and are not affected.
+ * @throws {ApiProblem} 403 for a cross-site write.
  */
 export function refuseCrossSite({ method, headers }: Request): void {
   if (SAFE.has(method)) return;
@@ -302,7 +333,7 @@ export function refuseCrossSite({ method, headers }: Request): void {
   });
 }
 
-/** Older browsers send only the page's origin. */
+/** Checks the `Origin` header, because older browsers do not send `Sec-Fetch-Site`. */
 function isForeignOrigin(headers: Headers): boolean {
   const origin = headers.get("origin");
   if (origin === null) return false;

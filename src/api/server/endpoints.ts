@@ -70,7 +70,7 @@ import { probeRoutes } from "../status/probe-routes.ts";
 import type { RequestWatch } from "./request-watch.ts";
 import { swaggerRoutes } from "./swagger-routes.ts";
 
-/** The parts of a running API that endpoints use besides the ports. */
+/** The stateful parts of a running API that endpoints use in addition to `ApiPorts`. */
 export interface Services {
   readonly tokenUse: TokenUse;
   readonly watch: RequestWatch;
@@ -79,7 +79,10 @@ export interface Services {
   readonly observer: HealthObserver;
 }
 
-/** Some lists are functions, because their endpoints use a service or remember something. */
+/**
+ * Returns all endpoints. Some groups of routes are created by functions, because their endpoints use a
+ * service or hold state.
+ */
 export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Services) {
   return [
     probeRoutes(observer),
@@ -151,7 +154,10 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
   ].flat();
 }
 
-/** The types of each endpoint by its route, like `"GET /v1/cluster"`. A client imports them, and none of the code. */
+/**
+ * The request and response types of each endpoint, keyed by its route, such as `"GET /v1/cluster"`. A client
+ * imports these types, and none of the server's code.
+ */
 export type Contracts = { readonly [E in Typed as E["route"]]: NonNullable<E["contract"]> };
 
 type Typed = Exclude<ReturnType<typeof endpointsOf>[number], { readonly kind: "plain" }>;

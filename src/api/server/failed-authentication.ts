@@ -1,3 +1,5 @@
+/** Limits the rate of failed authentication attempts for each client address. */
+
 /** Failed attempts from one address within a time window. */
 export interface Failures {
   readonly count: number;
@@ -6,17 +8,17 @@ export interface Failures {
 
 export interface Limited {
   readonly retryAfterMs: number;
-  /** The first attempt over the limit in this window. */
+  /** Whether this is the first attempt over the limit in the current window. */
   readonly isFirst: boolean;
 }
 
-/** The number of wrong tokens in a window before the answer is 429. */
+/** The number of failures that are allowed in one window. Further failures are answered with 429. */
 const FAILURES_MAX = 10;
 const WINDOW_MS = 60_000;
-/** The number of addresses in memory. The oldest is dropped first. */
+/** The maximum number of addresses that are tracked. The address with the oldest window is dropped first. */
 const ADDRESSES_MAX = 4096;
 
-/** Counts one more failure, and says whether the address is over the limit. */
+/** Counts one more failure. In the result, `limited` is null unless the address is over the limit. */
 export function countFailure(
   before: Failures | undefined,
   nowMs: number,
@@ -29,17 +31,18 @@ export function countFailure(
 }
 
 /**
- * Counts failures by address, in bounded memory. An IPv6 network of 64 bits counts as one address, because one host
- * usually has all of it.
+ * Counts failures by address, in bounded memory. An IPv6 /64 network is treated as one address, because one
+ * host usually owns the whole network.
  */
 export class FailedAuthentication {
   readonly #failures = new Map<string, Failures>();
 
-  /** Counts one more failure. Null: the address is not over the limit. */
+  /** Counts one more failure. Returns null if the address is not over the limit. */
   note(address: string, nowMs: number): Limited | null {
     const network = networkOf(address);
     const { failures, limited } = countFailure(this.#failures.get(network), nowMs);
-    // Reinserted, because the map's order is the age of the windows.
+    // An address that starts a new window is reinserted, so that the map stays ordered by the age of the
+    // windows.
     if (failures.count === 1) this.#failures.delete(network);
     this.#failures.set(network, failures);
     if (this.#failures.size > ADDRESSES_MAX) {
@@ -54,7 +57,7 @@ export class FailedAuthentication {
   }
 }
 
-/** An IPv4 address without the prefix `::ffff:`, which a socket for both protocols adds. */
+/** Removes the prefix `::ffff:`, which a dual-stack socket adds to an IPv4 address. */
 export function plainAddress(address: string): string {
   return /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1] ?? address;
 }

@@ -1,4 +1,7 @@
-/** Joins what the subjects say of a change's consequences. */
+/**
+ * Combines the functions with which the API's subjects describe the consequences of a change, so that every
+ * endpoint can use them.
+ */
 import { announceEnds } from "../backup/announce-ends.ts";
 import { announceUnattended, beginPrice, lookUpPrice } from "../failover/look-up-price.ts";
 import type { Impact } from "../http/endpoint.ts";

@@ -1,3 +1,4 @@
+/** Turns schema validation errors into problem documents that name each invalid field in plain words. */
 import type { Log } from "../../base/log.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { ONE_LINE } from "../http/schema.ts";
@@ -8,10 +9,13 @@ interface Invalid {
   readonly all: readonly unknown[];
 }
 
-/** A body can have a wrong value in every second byte. */
+/** The number of errors is limited, because a body can contain an invalid value in every second byte. */
 const ERRORS_MAX = 1_000;
 
-/** If an answer does not match its schema, that is a bug: the client gets 500, and the log has the field. */
+/**
+ * Turns the router's validation error into a problem. A response that does not match its schema is a bug, so
+ * the client gets 500, and the invalid fields are logged.
+ */
 export function explainInvalid(error: unknown, log: Log): ApiProblem {
   const { type, all } = error as Invalid;
   if (type !== "response") return invalidRequest(type, all);
@@ -24,9 +28,10 @@ export function explainInvalid(error: unknown, log: Log): ApiProblem {
 }
 
 /**
- * Names the invalid fields and their errors. Never repeats a value: it may be a secret in the wrong field.
+ * Creates the 422 problem that names the invalid fields and their errors. It never repeats a value, because
+ * the value may be a secret that was put into the wrong field.
  *
- * @param type the part of the request, like `body` or `query`.
+ * @param type the part of the request, such as `body` or `query`.
  * @param all the validator's errors.
  */
 export function invalidRequest(type: string, all: Iterable<unknown>): ApiProblem {
@@ -62,7 +67,7 @@ function explainOne(each: unknown): Iterable<FieldError> {
     message?: unknown;
   };
   if (typeof path !== "string") return [];
-  // The field's name comes from the request, too, so only its beginning is shown.
+  // The field's name also comes from the request, so it is truncated.
   const field = path.replace(/^\//, "").replaceAll("/", ".").slice(0, 60) || "body";
   const inside = insideOf(each);
   if (inside !== null) return Iterator.from(inside).flatMap(explainOne);
@@ -81,8 +86,9 @@ interface Option {
 }
 
 /**
- * The errors inside an object of several kinds (or null), for the kind that the client meant. A constant identifies
- * the kind, like `mode` for durability. Null: no one kind was meant.
+ * For an error in a union of object types, returns the errors of the variant that the client meant. A
+ * constant field identifies the variant, as `mode` does for durability. Returns null if no single variant
+ * matches.
  */
 function insideOf(each: unknown): Iterable<unknown> | null {
   const { value, errors } = each as { value?: unknown; errors?: readonly Iterable<unknown>[] };
@@ -98,12 +104,15 @@ function insideOf(each: unknown): Iterable<unknown> | null {
   return only === undefined || others.length > 0 ? null : (errors[only.index] ?? null);
 }
 
-/** Whether exactly this kind's fields were sent, and none of the required ones is missing. */
+/** Checks whether only fields of this variant were sent, including all required ones. */
 function hasFieldsOf({ properties = {}, required = [] }: Option, sent: Readonly<Record<string, unknown>>) {
   return Object.keys(sent).every((name) => name in properties) && required.every((name) => name in sent);
 }
 
-/** The constant that identifies the kind, if its value matches none of them. */
+/**
+ * For an error in a union of object types, returns the name of the constant field that identifies the
+ * variant, and its allowed values. Returns null if the union has no such field.
+ */
 function kindMissed(each: unknown): { readonly name: string; readonly kinds: readonly unknown[] } | null {
   const { value } = each as { value?: unknown };
   const options = optionsOf(each).filter(({ type }) => type === "object");
@@ -127,14 +136,18 @@ function constantsOf({ properties = {} }: Option): readonly (readonly [string, u
   );
 }
 
-/** A plain message if there is one, otherwise the validator's, which names types and never values. */
+/**
+ * Returns a plain description of the expected value. If there is none, it falls back to the validator's
+ * message, which names types but never the value that was sent.
+ */
 function expectation(schema: Readonly<Record<string, unknown>> | undefined, message: string): string {
   const description = typeof schema?.["description"] === "string" ? ` (${schema["description"]})` : "";
   const anyOf = schema?.["anyOf"];
   if (Array.isArray(anyOf)) {
     const constants = anyOf.flatMap((option: { const?: unknown }) => option.const ?? []);
     if (constants.length > 0) return `must be one of ${constants.join(", ")}`;
-    // A number in a query may also arrive as text. That is no help in a message.
+    // The schema of a number in a query also accepts text. That alternative would not help in a message, so
+    // it is omitted.
     const options = anyOf.flatMap((option: { anyOf?: readonly object[] }) => option.anyOf ?? option);
     const plain = (options as readonly Readonly<Record<string, unknown>>[]).filter(
       ({ format }) => !NUMBERS.has(format),
@@ -153,7 +166,7 @@ function expectation(schema: Readonly<Record<string, unknown>> | undefined, mess
 
 const NUMBERS: ReadonlySet<unknown> = new Set(["integer", "numeric"]);
 
-/** A simple type with its range; null for any other type. */
+/** Describes a null, boolean or numeric type, with its range. Returns null for any other type. */
 function shapeOf({ type, minimum, maximum }: Readonly<Record<string, unknown>>): string | null {
   if (type === "null") return "null";
   if (type === "boolean") return "true or false";
@@ -162,7 +175,7 @@ function shapeOf({ type, minimum, maximum }: Readonly<Record<string, unknown>>):
   return `${type === "integer" ? "an integer" : "a number"}${range}`;
 }
 
-/** The validator's messages, each with a plain one. */
+/** The validator's messages, each with its plain replacement. */
 const WORDS: readonly (readonly [RegExp, string])[] = [
   [/^Expected union value$/, "is of another type or out of range"],
   [/^Expected (?:string length|array length to be) greater or equal to 1$/, "must not be empty"],
@@ -177,7 +190,7 @@ const WORDS: readonly (readonly [RegExp, string])[] = [
   [/^Expected (boolean|number|string)$/, "must be a $1"],
 ];
 
-/** Only the first error of each field: a missing field causes a second one for its type. */
+/** Keeps only the first error of each field, because a missing field causes a second error about its type. */
 function dedupe(errors: readonly FieldError[]): readonly FieldError[] {
   const byField = new Map<string, FieldError>();
   for (const error of errors) if (!byField.has(error.field)) byField.set(error.field, error);

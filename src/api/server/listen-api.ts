@@ -1,3 +1,8 @@
+/**
+ * Opens the API's listeners: a Unix socket, an HTTPS port, and an optional port for health checks without
+ * TLS. The TCP ports are opened with `SO_REUSEPORT`, so that the supervisor can answer health checks on them
+ * while the member is not running.
+ */
 import { chmod, mkdtemp, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -14,72 +19,84 @@ import type { Api } from "./create-api.ts";
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
-  /** For clients that ask for `CLUSTER_SERVER_NAME`, if `cert` was not signed by the cluster's CA. */
+  /**
+   * The certificate for clients that request the server name `CLUSTER_SERVER_NAME`. It is needed if `cert`
+   * was not signed by the cluster's CA.
+   */
   readonly ofCluster?: { readonly cert: string; readonly key: string };
 }
 
 export interface ListenOptions {
-  /** HTTPS. Null: only the Unix socket. */
+  /** The HTTPS listener. If null, the API is served only on the Unix socket. */
   readonly tcp: { readonly hostname: string; readonly port: number; readonly tls: TlsMaterial } | null;
-  /** Health checks without TLS. Null or absent: no such port. */
+  /** The listener for health checks without TLS. If null or absent, there is no such port. */
   readonly health?: { readonly hostname: string; readonly port: number } | null;
-  /** That port is another program's for now. Absent: it is opened at once. */
+  /**
+   * Set if another program may still own the health check port. If absent, the port is opened immediately.
+   */
   readonly healthClaim?: PortClaim;
   readonly unixPath: string;
-  /** Ports on which the supervisor answers while this member does not run. Absent: none. */
+  /**
+   * The ports on which the supervisor answers while this member is not running. If absent, no port is shared.
+   */
   readonly shared?: SharedPorts;
 }
 
 export interface SharedPorts {
   readonly ports: readonly number[];
-  /** Opens a listener so that the supervisor can share its port. */
+  /** Calls `open` in such a way that the supervisor can share the port of the new listener. */
   readonly open: <Opened>(open: () => Opened) => Opened;
-  /** Makes the supervisor close its ports, if they cannot be shared. */
+  /** Makes the supervisor close its listeners. This is needed if their ports cannot be shared. */
   readonly free: () => Promise<void>;
 }
 
 export interface ApiListener {
-  /** The bound port, also if 0 was configured. Null without TCP. */
+  /**
+   * The HTTPS port that was actually bound, which matters if 0 was configured. Null if there is no HTTPS
+   * listener.
+   */
   readonly port: number | null;
   /**
-   * Changes the certificate on the same port. Open connections keep the old one. If the new one cannot be used, the
-   * old one stays.
+   * Changes the certificate on the same port. Open connections keep the old certificate. If the new
+   * certificate cannot be used, the old one stays in use.
    */
   renewTls(tls: TlsMaterial): Promise<Result<void, string>>;
-  /** The ports for health checks, with their certificates. */
+  /** The addresses on which health checks are answered, with the certificates of the HTTPS port. */
   readonly place: Pick<HealthPlace, "secure" | "plain">;
-  /** Closes all listeners. Running requests get a moment to finish. */
+  /** Closes all listeners. Running HTTPS requests get a short grace period to finish. */
   stop(): Promise<void>;
 }
 
 type Server = ReturnType<typeof Bun.serve>;
 
-/** HTTPS with one certificate. */
+/** An HTTPS listener, whose certificates are fixed. */
 interface SecureServer {
   readonly port: number | null;
-  /** From then on each answer closes its connection. */
+  /** Makes every later response close its connection. */
   sendAway(): void;
   stop(isAbrupt: boolean): Promise<void>;
 }
 
 /**
- * Seconds without a byte before a connection is closed. No answer may take longer. Bun's types know the option only for TCP. But on a Unix socket
- * nothing else has an effect, `server.timeout()` neither, and the default is ten.
+ * The number of seconds without traffic after which a connection is closed. No response may take longer than
+ * that. Bun's types allow `idleTimeout` only for TCP. But it is also the only setting that has an effect on a
+ * Unix socket, where `server.timeout()` does nothing and the default is ten seconds.
  */
 const IDLE: object = { idleTimeout: 60 };
-/** How long an old listener still answers after its replacement. */
+/** How long a listener continues to answer after it has been replaced or told to stop. */
 const FAREWELL_MS = 100;
-/** Higher than the limit of `readJsonBody`, so that the client gets that function's explanation. */
+/** This limit is higher than that of `readJsonBody`, so that the client gets that function's explanation. */
 const TRANSPORT_BODY_BYTES_MAX = 2 * SPEC_BYTES_MAX;
-/** For all listeners. `development` would show source code in error pages. */
+/** The options for all listeners. `development` is off, because it would show source code in error pages. */
 const COMMON = { maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX, development: false, ...IDLE } as const;
 
 const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async () => undefined };
 
 /**
- * Opens the API on HTTPS and on a Unix socket (mode 0600), where no token is needed.
+ * Opens the API on HTTPS and on a Unix socket. The socket has mode 0600, and requests over it need no token.
  *
- * @returns why it cannot listen. For a port in use the sentence names the configuration key.
+ * @returns the listener, or the reason why the API cannot listen. If a port is in use, the reason names the
+ * configuration key.
  */
 export async function listenApi(api: Api, options: ListenOptions): Promise<Result<ApiListener, string>> {
   const local = await listenUnix(api, options.unixPath);
@@ -130,7 +147,7 @@ function listener(
   let shown = tcp?.tls ?? null;
   let isStopped = false;
   const port = first?.port ?? null;
-  /** Old listeners, which may still have open connections. */
+  /** The replaced listeners, which may still have open connections. */
   const retired: SecureServer[] = [];
   return {
     port,
@@ -140,7 +157,8 @@ function listener(
     },
     async renewTls(tls) {
       if (hostname === null || port === null || isStopped) return ok(undefined);
-      // The runtime's reload() keeps the old certificate, so a second listener shares the port for a moment.
+      // Bun's `reload()` keeps the old certificate, so a second listener is opened, and shares the port with
+      // the old one for a moment.
       const next = shared.open(() => listenTcp(api, hostname, port, tls));
       if (!next.ok) return next;
       const former = server;
@@ -148,13 +166,16 @@ function listener(
       if (former !== null) {
         retired.push(former);
         former.sendAway();
-        // Clients that send a request in this time get an answer. Idle connections are closed.
+        // A client that sends a request during the grace period gets a response. Idle connections are closed
+        // afterwards.
         await setTimeout(FAREWELL_MS);
-        // Not awaited: its promise waits for the last connection, which may be an endless stream.
+        // The promise is not awaited, because it waits for the last connection, which may be an endless
+        // stream.
         void former.stop(false);
       }
-      // The supervisor opens its own listener again when it learns of this. If it did so earlier, the kernel would
-      // give it the connections of the listener that closes.
+      // The supervisor reopens its own listener when it learns of the new certificate, so the certificate is
+      // published last. If the supervisor reopened earlier, the kernel would give it the connections of the
+      // listener that is closing.
       shown = tls;
       return ok(undefined);
     },
@@ -162,7 +183,8 @@ function listener(
       isStopped = true;
       const all = server === null ? retired : [...retired, server];
       server = null;
-      // From here on the supervisor answers. Running requests get a moment to finish.
+      // Once the listeners stop accepting, the supervisor answers on their ports. Running requests get a
+      // short grace period to finish.
       for (const each of all) void each.stop(false);
       if (all.length > 0) await setTimeout(FAREWELL_MS);
       await Promise.all(all.splice(0).map((each) => each.stop(true)));
@@ -172,8 +194,8 @@ function listener(
 }
 
 /**
- * Makes sure that only the supervisor shares the port. Listeners that share a port do not notice each other, so the
- * first one checks for other programs.
+ * Opens the first listener on a port, and makes sure that only the supervisor shares that port. Listeners
+ * with `SO_REUSEPORT` do not notice each other, so a test bind without that option checks for other programs.
  */
 async function listenFirst<Listening>(
   { hostname, port, key }: { readonly hostname: string; readonly port: number; readonly key: ListenKey },
@@ -251,18 +273,18 @@ function keepStreams(request: Request, server: Server): void {
   if ((request.headers.get("accept") ?? "").includes("text/event-stream")) server.timeout(request, 0);
 }
 
-/** The client behind a connection that was accepted elsewhere. */
+/** The client of a connection whose TLS is terminated elsewhere in this process. */
 export interface Behind {
   readonly address: string;
   readonly shown: ShownCertificate;
 }
 
 /**
- * Serves the API without TLS for a single connection, whose TLS ended elsewhere in this process. The runtime does not
- * tell a handler which connection a request uses; here there is only one.
+ * Serves the API without TLS for a single connection, whose TLS is terminated elsewhere in this process. Bun
+ * does not tell a handler which connection a request uses, so each such connection gets its own server.
  *
- * @param path of a Unix socket, in a directory that only this user can enter.
- * @returns ends the connection and its running requests.
+ * @param path the path of a Unix socket, in a directory that only this user can enter.
+ * @returns a function that closes the connection and aborts its running requests.
  */
 export function serveBehind(api: Api, path: string, { address, shown }: Behind): () => Promise<void> {
   const server = Bun.serve({
@@ -273,7 +295,7 @@ export function serveBehind(api: Api, path: string, { address, shown }: Behind):
   return () => server.stop(true);
 }
 
-/** Patroni has the same default port. */
+/** The advice for a conflict on port 8008, which is also Patroni's default port. */
 export const BESIDE_PATRONI =
   'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/guide/migrating.md)';
 
@@ -298,12 +320,12 @@ interface Stoppable {
   stop(): Promise<void>;
 }
 
-/** The kernel's limit for a socket's path, minus the temporary directory's name. */
+/** The kernel's limit for the path of a Unix socket, minus the length of the temporary directory's name. */
 const UNIX_PATH_BYTES_MAX = 107 - "/.api-XXXXXX".length;
 
 /**
- * Creates the socket in a private directory, and then moves it into place. So nobody can open it before it has the
- * right mode, and it replaces the socket of a killed process atomically.
+ * Creates the socket in a private directory, and then moves it into place. Nobody can therefore open the
+ * socket before it has the right mode, and it atomically replaces the socket of a killed process.
  */
 async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, string>> {
   if (Buffer.byteLength(path) > UNIX_PATH_BYTES_MAX) {
@@ -346,7 +368,9 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
   }
 }
 
-/** True if a process listens there. The socket of a killed process refuses connections. */
+/**
+ * Checks whether a process listens on the Unix socket. The socket of a killed process refuses connections.
+ */
 async function isAnswered(path: string): Promise<boolean> {
   try {
     const socket = await Bun.connect({ unix: path, socket: { data: () => undefined } });

@@ -1,7 +1,13 @@
-/** TypeBox writes JSON Schema. OpenAPI 3.0 has a dialect of its own, without `const`, `patternProperties` and the type null. */
+/**
+ * Translates TypeBox's JSON Schema into the dialect of OpenAPI 3.0, which lacks `const`, `patternProperties`
+ * and the type null.
+ */
 import type { TSchema } from "@sinclair/typebox";
 
-/** The keywords that differ between the two, or that contain schemas. */
+/**
+ * A schema, typed with the keywords that differ between JSON Schema and OpenAPI 3.0 or that contain other
+ * schemas.
+ */
 export interface Schema {
   readonly title?: string | undefined;
   readonly type?: string;
@@ -17,14 +23,23 @@ export interface Schema {
   readonly [keyword: string]: unknown;
 }
 
-/** `nullable` counts only beside a `type`, and nothing counts beside a `$ref`. So null is an alternative of its own there. */
+/**
+ * The schema that accepts only null. `nullable` has an effect only next to `type`, and every keyword next to
+ * `$ref` is ignored. A nullable schema without a `type` therefore gets this schema as a separate alternative.
+ */
 const ONLY_NULL: Schema = { type: "string", nullable: true, enum: [null] };
 
-/** Translates schemas, and collects those with a title: the document has each of them once, under that name. */
+/**
+ * Translates schemas, and collects those that have a title. The OpenAPI document contains each of them once,
+ * under its title.
+ */
 export class Components {
   readonly #named = new Map<string, Schema>();
 
-  /** @throws {Error} if two different schemas have the same title. */
+  /**
+   * Returns the OpenAPI form of a schema, or a `$ref` if the schema has a title.
+   * @throws {Error} if two different schemas have the same title.
+   */
   translate(schema: Schema | TSchema): Schema {
     const translated = this.#keywordsOf(schema);
     const { title } = translated;
@@ -45,7 +60,7 @@ export class Components {
     const fields = Object.entries(properties ?? {}).map(([name, each]) => [name, this.translate(each)]);
     return {
       ...(anyOf && this.#union(anyOf)),
-      // Without TypeBox's symbols.
+      // Copying the entries drops TypeBox's symbol keys.
       ...Object.fromEntries(Object.entries(same)),
       ...(constant !== undefined && { enum: [constant] }),
       ...(examples && { example: examples[0] }),
@@ -56,7 +71,8 @@ export class Components {
   }
 
   #union(all: readonly Schema[]): Schema {
-    // Elysia also takes an integer as text. Readers need not know that.
+    // Elysia also accepts an integer as text. That alternative is omitted, because readers of the document
+    // need not know about it.
     const options = all.filter(({ type, format }) => type !== "null" && format !== "integer");
     const joined = this.#joined(options);
     if (!all.some(({ type }) => type === "null")) return joined;

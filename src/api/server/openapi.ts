@@ -1,4 +1,4 @@
-/** The OpenAPI 3.0.3 document. Each entry follows from its endpoint's declaration. */
+/** Generates the OpenAPI 3.0.3 document. Each entry is derived from its endpoint's declaration. */
 
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
@@ -16,7 +16,7 @@ import { hasEtag } from "./router.ts";
 
 const EXAMPLE = conflict("member-unknown", "No member has this name.", "Members are: m1, m2, m3.");
 
-/** `ProblemDocument`, for the OpenAPI document. */
+/** The schema of `ProblemDocument`, for the OpenAPI document. */
 const ProblemSchema = t.Object(
   {
     type: t.String(),
@@ -64,7 +64,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   503: "The check failed",
 };
 
-/** Serves the document of these endpoints. */
+/** Creates the endpoint that serves the OpenAPI document of the given endpoints. */
 export function openApiRoute(endpoints: readonly Endpoint[]): Endpoint {
   let document: object | undefined;
   return plain("GET /openapi.json", {
@@ -112,7 +112,10 @@ function describeApi(endpoints: readonly Endpoint[], version: string): object {
   };
 }
 
-/** Like `getV1MembersByName`. Generated clients name their functions after it, so this rule never changes. */
+/**
+ * Returns an operation id such as `getV1MembersByName`. Generated clients name their functions after the id,
+ * so this naming rule must never change.
+ */
 function operationId(method: string, path: string): string {
   const words = path === "/" ? ["index"] : path.replaceAll(":", "by/").split("/");
   return method.toLowerCase() + words.map((word) => word.charAt(0).toUpperCase() + word.slice(1)).join("");
@@ -132,7 +135,7 @@ function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endp
   return Object.entries({ header, path: params, query }).flatMap(([place, fields]) => {
     const required: readonly string[] = t.Object(fields).required ?? [];
     return Object.entries<TSchema>(fields).map(([name, { description, examples, ...schema }]) => ({
-      // Declarations have header names in lower case.
+      // Endpoint declarations have header names in lower case, and the document capitalizes them.
       name: place === "header" ? name.replaceAll(/\b[a-z]/g, (letter) => letter.toUpperCase()) : name,
       in: place,
       description,
@@ -145,7 +148,7 @@ function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endp
 
 function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: Components) {
   return {
-    // An empty body counts as `{}`.
+    // An empty body is treated as `{}`, so by default a body is required only if `{}` is invalid.
     required: needsBody ?? !Value.Check(body, {}),
     content: {
       "application/json": { schema: schemas.translate(body), examples: severalExamples(body.examples) },
@@ -154,7 +157,10 @@ function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: C
   };
 }
 
-/** Examples to choose from, each under its own text. A single one is part of the schema. */
+/**
+ * Returns the examples to choose from, each labelled with its own JSON text. Returns undefined for fewer than
+ * two examples, because a single example is part of the schema.
+ */
 function severalExamples(examples: readonly unknown[] = []): object | undefined {
   if (examples.length < 2) return undefined;
   const named = examples.map((value, at) => {
@@ -181,7 +187,10 @@ function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Compon
   return Object.fromEntries(responses);
 }
 
-/** The errors that follow from the declaration. Any other has the same form. */
+/**
+ * Returns the error responses that follow from an endpoint's declaration. `default` covers all other errors,
+ * which have the same form.
+ */
 function problemsOf({ scope, kind }: Endpoint, schemas: Components): object {
   const content = { "application/problem+json": { schema: schemas.translate(ProblemSchema) } };
   const problem = (description: string) => ({ description, content });

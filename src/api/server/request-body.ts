@@ -6,22 +6,28 @@ import type { BodyLimits } from "../http/body-limits.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import { ApiProblem, invalidInput } from "../http/problem.ts";
 
-/** So that a client that sends single bytes cannot hold a connection for ever. */
+/**
+ * The time limit for receiving a body, so that a client that sends single bytes cannot hold a connection
+ * forever.
+ */
 const BODY_DEADLINE_MS = 30_000;
 
-/** What a route accepts from a caller. */
+/** The format and the limits of the body that a route accepts from a caller. */
 export interface TakenBody {
   readonly takes?: Endpoint["takes"];
   readonly limits: BodyLimits;
 }
 
-/** A JSON object, as text and parsed. */
+/** A JSON object, both as text and as a parsed value. */
 export interface JsonBody {
   readonly text: string;
   readonly value: object;
 }
 
-/** `readJsonBody` with a time limit. @throws {ApiProblem} 408 after that time, and as `readJsonBody` does. */
+/**
+ * Calls `readJsonBody` with a time limit.
+ * @throws {ApiProblem} 408 if the limit is reached, and whatever `readJsonBody` throws.
+ */
 export async function readInTime(
   { clock }: { readonly clock: Clock },
   request: Request,
@@ -41,9 +47,10 @@ export async function readInTime(
 }
 
 /**
- * Reads a JSON body. An empty one counts as `{}`, so that `curl -X POST` works.
+ * Reads a JSON body. An empty body is treated as `{}`, so that `curl -X POST` works.
  *
- * @throws {ApiProblem} 413 too large (also without a length), 415 another type, 400 invalid or too deep, 422 not an object.
+ * @throws {ApiProblem} 413 if the body is too large (even without a Content-Length), 415 if it has another
+ * content type, 400 if it is invalid or nested too deeply, and 422 if it is not an object.
  */
 async function readJsonBody(request: Request, { takes, limits }: TakenBody): Promise<JsonBody> {
   if (Number(request.headers.get("content-length") ?? 0) > limits.bytes) throw tooLarge(limits, "bytes");
@@ -65,7 +72,10 @@ async function readJsonBody(request: Request, { takes, limits }: TakenBody): Pro
   return { text, value };
 }
 
-/** @throws {ApiProblem} 400 for JSON that is invalid or too deep, 413 for too many entries. */
+/**
+ * Parses the text of a body.
+ * @throws {ApiProblem} 400 if the JSON is invalid or nested too deeply, and 413 if it has too many entries.
+ */
 function parseBody(text: string, limits: BodyLimits): unknown {
   try {
     if (countEntries(text) <= limits.entries) return parseJson(text);
@@ -92,7 +102,10 @@ async function readBounded(request: Request, limits: BodyLimits): Promise<string
   throw new ApiProblem({ status: 400, code: "not-utf8", detail: `The body ${text.error}.` });
 }
 
-/** Without a declared length the limit is checked while the body arrives. @throws {ApiProblem} 413 */
+/**
+ * Reads a body that has no Content-Length, and checks the size limit while the body arrives.
+ * @throws {ApiProblem} 413 if the body is too large.
+ */
 async function readChunks(body: ReadableStream<Uint8Array>, limits: BodyLimits): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -114,7 +127,9 @@ function tooLarge(limits: BodyLimits, measure: "bytes" | "entries"): ApiProblem 
         ? `The body is larger than ${bytes} bytes; nothing was done.`
         : `The body has more than ${entries} entries (fields, and items of lists); nothing was done.`,
     hint: "Make the change in several smaller steps.",
-    // Closing spares the rest of the body. A refusal leaves the connection open like every 403, so that a client that still sends reads it.
+    // Closing the connection avoids receiving the rest of the body. If the limits define a `refusal` instead,
+    // the connection stays open as for every 403, so that a client that is still sending can read the
+    // response.
     ...(refusal ?? (measure === "bytes" && { headers: { connection: "close" } })),
   });
 }

@@ -1,3 +1,7 @@
+/**
+ * Audits API requests. It records refusals and reads of secrets, logs changes, and rate-limits clients that
+ * send invalid tokens.
+ */
 import { parseJson } from "../../base/nesting.ts";
 import { describeAttempt } from "../history/describe-audit.ts";
 import { type RememberedAttempt, RememberedAttempts } from "../history/remembered-attempts.ts";
@@ -8,27 +12,34 @@ import { FailedAuthentication, plainAddress } from "./failed-authentication.ts";
 
 const REQUEST_CHARACTERS_MAX = 200;
 
-/** The limits of what is recorded of a request. */
+/** The limits on the number and the length of the field names that are recorded for a request. */
 const NAMES_MAX = 20;
 const NAME_CHARACTERS_MAX = 100;
 
-/** A request while it is answered. */
+/** What is known about a request while it is being answered, for the audit trail. */
 export class Attempt {
   readonly target: URL;
-  /** Method and path, without the query. With a ticket, `(console)` follows. */
+  /**
+   * The method and the path, without the query. If the request has a console ticket, `(console)` is appended.
+   */
   request: string;
   readonly isWrite: boolean;
-  /** See `Endpoint.isSecret`. */
+  /** Whether the response contains a secret, so that the read is recorded. See `Endpoint.isSecret`. */
   isSecret = false;
-  /** See `Endpoint.authenticate`. */
+  /**
+   * Whether the endpoint checks its own credential. Such requests arrive every second, so only authentication
+   * failures are recorded. See `Endpoint.authenticate`.
+   */
   isRoutine = false;
-  /** See `Caller.by`. Null: not known yet, or unknown. */
+  /** The caller's identity, as in `Caller.by`. Null if the caller is not authenticated yet, or is unknown. */
   by: string | null = null;
-  /** The name from the identity provider. Null: use the token's name, if it has one. */
+  /**
+   * The caller's name from the identity provider. If null, the token's name is used, if the token has one.
+   */
   byName: string | null = null;
-  /** Details that the client does not get. Null: none. */
+  /** Details of a refusal that are recorded, but not sent to the client. Null if there are none. */
   why: string | null = null;
-  /** Null: there is none, or it was not read. */
+  /** The parsed body. Null if the request has no body, or if the body was not read. */
   body: object | null = null;
   readonly #addressOf: () => string | null;
   #address: string | null | undefined = undefined;
@@ -45,8 +56,9 @@ export class Attempt {
   }
 
   /**
-   * Reads the client's address, once. That costs half as much as a simple read, so not every request does it. It has
-   * to happen before the first wait: a closed connection has no address.
+   * Reads the client's address, and caches it. That costs half as much as answering a simple read request, so
+   * it is not done for every request. It must happen before the first `await`, because a closed connection
+   * has no address.
    */
   learnAddress(): string | null {
     if (this.#address === undefined) {
@@ -57,27 +69,34 @@ export class Attempt {
   }
 }
 
-/** The recorded part of an attempt. */
+/** The fields of an attempt that are recorded. */
 type Recorded = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
 
 const REFUSED = "audit.refused";
-/** Recorded instead of a request if the connection failed earlier. */
+/** The text that is recorded in place of a request if the connection failed before it sent one. */
 const HANDSHAKE = "TLS handshake";
-/** Refusals that are not recorded: the request was for nothing that exists here. */
+/** The codes of refusals that are not recorded, because the request was for a route that does not exist. */
 const MEANT_FOR_NOBODY: ReadonlySet<string> = new Set(["path-unknown", "method-not-allowed"]);
-/** Refusals that count as a guess. A request without a token is none. */
+/**
+ * The codes of refusals that are counted as an attempt to guess a token. A request without a token is not
+ * counted.
+ */
 const GUESSES: ReadonlySet<string> = new Set([
   "token-invalid",
   "token-expired",
   "join-token-unknown",
   "link-invalid",
 ]);
-/** A genuine ticket that no longer works. It is no guess, but a forgotten tab may send it again and again. */
+/**
+ * The codes for a genuine console ticket that is no longer valid. Such a ticket is not a guess, but a
+ * forgotten browser tab may send it repeatedly.
+ */
 const STALE_TICKETS: ReadonlySet<string> = new Set(["ticket-expired", "session-ended"]);
 
 /**
- * Sees every answer before it is sent. Records refusals, logs changes, and refuses clients for a while after several
- * wrong tokens. Valid tokens still work from such an address, because several clients may share it.
+ * Inspects every response before it is sent. It records refusals, logs changes, and answers 429 for a while
+ * after several invalid tokens from one address. Valid tokens still work from such an address, because
+ * several clients may share it.
  */
 export class RequestWatch {
   readonly #ports: ApiPorts;
@@ -89,7 +108,10 @@ export class RequestWatch {
     this.#ports = ports;
   }
 
-  /** Returns the answer to send: `answer`, or 429 after too many attempts. */
+  /**
+   * Audits a request and its response. Returns the response to send, which is `answer`, or 429 after too many
+   * attempts.
+   */
   async see(attempt: Attempt, answer: Response): Promise<Response> {
     const { status } = answer;
     if (status < 400) {
@@ -104,12 +126,16 @@ export class RequestWatch {
     const by = STALE_TICKETS.has(code) ? null : attempt.by;
     if (limited === null && this.#isWorthRecording({ by, address: attempt.address }))
       this.#remember(REFUSED, attempt, status, code);
-    // Recorded once per address and minute, so that the attempts cannot fill the trail and the log.
+    // The rate limit is recorded only once per address and minute, so that the attempts cannot fill the audit
+    // trail and the log.
     if (limited?.isFirst === true) this.#remember(REFUSED, attempt, 429, "too-many-attempts");
     return limited === null ? answer : tooManyAttempts(limited.retryAfterMs).toResponse();
   }
 
-  /** See `Api.turnedAway`. Limited by address, like other unknown clients. */
+  /**
+   * Records a connection whose client certificate was rejected. The records are limited per address, as for
+   * other unauthenticated clients.
+   */
   turnedAway(from: string, why: () => string): void {
     const address = plainAddress(from);
     const attempt = {
@@ -125,7 +151,10 @@ export class RequestWatch {
       this.#remember(REFUSED, { ...attempt, why: why() }, null, "certificate-invalid");
   }
 
-  /** See `Call.onUncommitted`. */
+  /**
+   * Records a change in this member's own audit trail, because its audit entry was not committed to the Raft
+   * log. See `Call.onUncommitted`.
+   */
   uncommitted({ by, asked }: Author, cause: string): void {
     const { address, request, reason, callerName = null } = asked;
     const byName = this.#nameOf({ by, byName: callerName });
@@ -140,7 +169,10 @@ export class RequestWatch {
     return this.#failed.note(address, this.#ports.clock.nowMs());
   }
 
-  /** Of unknown clients only the first few refusals per address: a scanner tries everything. */
+  /**
+   * Decides whether a refusal is recorded. For unauthenticated clients, only the first few refusals per
+   * address and minute are, because a scanner causes very many.
+   */
   #isWorthRecording({ by, address }: Pick<Recorded, "by" | "address">): boolean {
     if (by !== null || address === null) return true;
     return this.#unknown.note(address, this.#ports.clock.nowMs()) === null;
@@ -186,7 +218,7 @@ function tooManyAttempts(retryAfterMs: number): ApiProblem {
   });
 }
 
-/** The keys in a body as paths, without the values, which may be secrets. */
+/** Returns the paths of the fields in a body. The values are left out, because they may be secrets. */
 function namedIn(body: object | null): readonly string[] {
   const names = pathsIn(body, "").take(NAMES_MAX).toArray();
   return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
@@ -201,7 +233,10 @@ function* pathsIn(value: unknown, path: string): Generator<string> {
   if (isLeaf && path !== "") yield path;
 }
 
-/** One at a time, since only the first few of millions are wanted. */
+/**
+ * Yields the items of an array or the fields of an object with their paths. They are yielded one at a time,
+ * because only the first few of possibly millions are needed.
+ */
 function* partsOf(value: unknown, path: string): Generator<readonly [string, unknown]> {
   if (Array.isArray(value)) for (const [index, each] of value.entries()) yield [`${path}[${index}]`, each];
   else if (typeof value === "object" && value !== null)
@@ -210,10 +245,10 @@ function* partsOf(value: unknown, path: string): Generator<readonly [string, unk
 }
 
 /**
- * The path and the query of a request. Never throws.
+ * Parses the path and the query of a request. Never throws.
  *
- * The host does not matter and may be missing: load balancers use HTTP/1.0 without `Host`. The runtime's `url` is
- * only a path then, or invalid if the header is.
+ * The host is ignored, and may be missing, because load balancers use HTTP/1.0 without a `Host` header. Bun's
+ * `url` is only a path in that case, and it is invalid if the header is invalid.
  */
 export function targetOf(url: string): URL {
   return new URL(`http://localhost/${url.replace(/^[a-z]+:\/\/[^/?#]*/i, "").replace(/^\//, "")}`);

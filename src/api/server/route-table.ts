@@ -6,20 +6,23 @@ interface RouteEntry {
   readonly endpoint: Endpoint;
   readonly method: string;
   readonly pattern: RegExp;
-  /** Null: the endpoint reads no body. */
+  /** Validates the request's body. Null if the endpoint reads no body. */
   readonly checkBody: BodyCheck | null;
 }
 
-/** The two parts of `"GET /v1/members/:name"`. */
+/** Splits a route such as `"GET /v1/members/:name"` into its method and its path. */
 export function splitRoute(route: string): { readonly method: string; readonly path: string } {
   const [method = "", path = ""] = route.split(" ");
   return { method, path };
 }
 
-/** Finds an endpoint and its required scope before anything else of the request is read. */
+/**
+ * Finds the endpoint for a request, and with it the required scope, before any other part of the request is
+ * read.
+ */
 export class RouteTable {
   readonly #routes: readonly RouteEntry[];
-  /** Routes without a variable part. Most requests use one of these. */
+  /** The routes that have no path parameter. Most requests use one of them. */
   readonly #fixed: ReadonlyMap<string, RouteEntry>;
 
   constructor(endpoints: readonly Endpoint[]) {
@@ -39,9 +42,12 @@ export class RouteTable {
     this.#fixed = new Map(fixed.map((entry) => [entry.endpoint.route, entry]));
   }
 
-  /** @throws {ApiProblem} 404 for an unknown path, 405 for an unsupported method. */
+  /**
+   * Returns the route for a method and a path.
+   * @throws {ApiProblem} 404 for an unknown path, 405 for an unsupported method.
+   */
   find(method: string, path: string): RouteEntry {
-    // Fixed paths first: /v1/members/join is not a member called "join".
+    // Fixed paths take precedence, so that /v1/members/join is not taken for a member called "join".
     const fixed = this.#fixed.get(`${method} ${path}`);
     if (fixed !== undefined) return fixed;
     const candidates = this.#routes.filter(({ pattern }) => pattern.test(path));

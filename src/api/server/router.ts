@@ -1,4 +1,4 @@
-/** Gives the endpoints to Elysia, which checks parameters and answers against their schemas. */
+/** Registers the endpoints with Elysia, which validates parameters and responses against their schemas. */
 import type { TSchema } from "@sinclair/typebox";
 import { TransformDecode, TransformDecodeError } from "@sinclair/typebox/value";
 import { Elysia, t, ValidationError } from "elysia";
@@ -10,7 +10,7 @@ import { IMPACT } from "./impact.ts";
 import { explainInvalid, invalidRequest } from "./invalid-request.ts";
 import { splitRoute } from "./route-table.ts";
 
-/** The only kind of request that reaches an endpoint. */
+/** A request whose caller has been authorized. No other kind of request reaches an endpoint. */
 export class AuthorizedRequest extends Request {
   readonly caller: RequestCaller;
 
@@ -20,10 +20,13 @@ export class AuthorizedRequest extends Request {
   }
 }
 
-/** Has an endpoint answer a request for its route. */
+/** Passes a request to the endpoint of its route, and returns the response. */
 export type Router = (endpoint: Endpoint, request: AuthorizedRequest) => Promise<Response>;
 
-/** Each endpoint gets an application of its own, at its first request: a member is asked on few routes, and all together take 3 MB. */
+/**
+ * Creates the router. Each endpoint gets its own Elysia application at its first request, because a member
+ * receives requests on only a few routes, and all applications together would take 3 MB.
+ */
 export function createRouter(
   ports: ApiPorts,
   endpoints: readonly Endpoint[],
@@ -46,8 +49,8 @@ function appOf(
   sendsEtag: boolean,
   onUncommitted: Call["onUncommitted"],
 ) {
-  // Endpoints return what their schemas describe, and the router checks that. Encoding each answer by its schema as
-  // well took half of the time.
+  // Endpoints already return what their schemas describe, and Elysia validates that. `encodeSchema` is off,
+  // because also encoding each response by its schema would take half of a request's time.
   const app = new Elysia({ normalize: false, encodeSchema: false });
   const { method, path } = splitRoute(endpoint.route);
   const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
@@ -86,11 +89,14 @@ function appOf(
       },
     },
   );
-  // For a request that does not reach the endpoint.
+  // This handler covers errors of a request that does not reach the endpoint.
   return app.onError(({ error }) => toProblem(ports.log, error).toResponse());
 }
 
-/** A change of the spec has an ETag, and so has the read of the same thing, or of the list that it is in. */
+/**
+ * Checks whether an endpoint sends an ETag. Every change of the spec does. So does the read of the same path,
+ * and the read of the list that contains the changed item.
+ */
 export function hasEtag({ kind, route }: Endpoint, all: readonly Endpoint[]): boolean {
   if (kind !== "read") return kind === "specChange";
   const { path } = splitRoute(route);
@@ -107,7 +113,10 @@ function schemasOf({ params, query, headers, body }: Endpoint) {
   };
 }
 
-/** Elysia checks the range of an integer that arrives as text while it converts it, and that error names no field. */
+/**
+ * Returns a problem that names the field whose integer is out of range, or null. Elysia checks the range of
+ * an integer that arrives as text while it converts the text, and its own error names no field.
+ */
 function outOfRange(
   schemas: Readonly<Record<string, TSchema>>,
   sent: Readonly<Record<string, unknown>>,
@@ -123,7 +132,10 @@ function outOfRange(
   return null;
 }
 
-/** The router closes an answer's schema at its first use, and other routes and the OpenAPI document share that schema. */
+/**
+ * Copies the response schemas. Elysia sets `additionalProperties` to false in a schema at its first use, and
+ * other routes and the OpenAPI document share the same schema object.
+ */
 function copiesOf<Answers extends object>(answers: Answers): Answers {
   const copies = Object.entries(answers).map(([status, schema]) => [status, schema && { ...schema }]);
   return Object.fromEntries(copies);

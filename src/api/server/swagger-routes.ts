@@ -15,7 +15,10 @@ const SCRIPTS = `<script src="/swagger/swagger-ui-bundle.js"></script>
 <script src="/swagger/start.js"></script>
 `;
 
-/** Shows requests by example, and answers by their fields and descriptions. */
+/**
+ * The script that starts Swagger UI. It shows requests as examples, and responses as their fields with
+ * descriptions.
+ */
 const START = `SwaggerUIBundle({
   url: "/openapi.json",
   dom_id: "#swagger-ui",
@@ -47,7 +50,10 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
 </svg>
 `;
 
-/** Swagger UI, served from the binary: no request leaves the host. The page needs no token, its requests do. */
+/**
+ * The routes of Swagger UI. All its files are served from the executable, so the page loads nothing from
+ * another host. The page itself needs no token, but the API requests that it sends do.
+ */
 export const swaggerRoutes = [
   file("/swagger", renderPage, "text/html; charset=utf-8"),
   file("/swagger/start.js", START, "text/javascript; charset=utf-8"),
@@ -57,9 +63,10 @@ export const swaggerRoutes = [
 ];
 
 /**
- * The page of `@elysiajs/swagger`, which is loaded on request so that a member at rest pays nothing for it. The plugin's scripts are one
- * from a fixed address on the internet and one inline, which the page's content policy forbids: the binary's own take their place.
- * They read `/openapi.json`, since the plugin's document is not valid OpenAPI.
+ * Renders the page with `@elysiajs/swagger`, which is imported on demand so that it costs an idle member
+ * nothing. The plugin's page has one script from a fixed address on the internet and one inline script. The
+ * page's Content Security Policy forbids both, so they are replaced with scripts from the executable. The
+ * replacements read `/openapi.json`, because the plugin's own document is not valid OpenAPI.
  */
 async function renderPage(): Promise<string> {
   const { swagger } = await import("@elysiajs/swagger");

@@ -1,4 +1,7 @@
-/** With `with { type: "file" }` an import is the path of the file, which the binary contains. */
+/**
+ * An import that has `with { type: "file" }` yields the path of the file, which is embedded in the
+ * executable.
+ */
 declare module "swagger-ui-dist/swagger-ui-bundle.js" {
   const path: string;
   export default path;

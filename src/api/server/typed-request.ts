@@ -1,8 +1,14 @@
-/** Requests as the endpoints' declarations type them, for the command line and the console. */
+/**
+ * The types of API requests, derived from the endpoints' declarations. The command line and the web console
+ * use them.
+ */
 import type { Contract } from "../http/endpoint.ts";
 import type { Contracts } from "./endpoints.ts";
 
-/** A value in a request: arrays may be readonly, and optional fields undefined, which leaves them out. */
+/**
+ * The type of a value in a request. Arrays may be readonly, and an optional field may be undefined, which
+ * omits the field.
+ */
 export type Sent<T> = T extends readonly (infer Item)[]
   ? readonly Sent<Item>[]
   : T extends object
@@ -14,7 +20,10 @@ export type BodyOf<Route extends keyof Contracts> = Sent<Contracts[Route]["body"
 
 type Empty = Record<never, never>;
 
-/** A part of a request: forbidden if it has no fields, optional if all its fields are. */
+/**
+ * One part of a request, such as its query. The part is forbidden if it has no fields, and optional if all
+ * its fields are optional.
+ */
 type Part<Name extends string, T> = unknown extends T
   ? { readonly [N in Name]?: never }
   : [keyof T] extends [never]
@@ -23,7 +32,9 @@ type Part<Name extends string, T> = unknown extends T
       ? { readonly [N in Name]?: Sent<T> }
       : { readonly [N in Name]: Sent<T> };
 
-/** The flags of a query are given as booleans. */
+/**
+ * The type of a query, in which flags are given as booleans instead of the strings `"true"` and `"false"`.
+ */
 type Query<T> = {
   [K in keyof T]: "true" | "false" extends T[K] ? (string extends T[K] ? T[K] : boolean) : T[K];
 };
@@ -33,14 +44,14 @@ export type RequestParts<C extends Contract> = Part<"params", C["params"]> &
   Part<"query", Query<C["query"]>> &
   Part<"body", C["body"]>;
 
-/** Those of any endpoint. */
+/** The parameters, query and body of a request to any endpoint. */
 export interface AnyParts {
   readonly params?: object;
   readonly query?: object;
   readonly body?: unknown;
 }
 
-/** The path with its parameters and its query. */
+/** Returns the request path with its parameters filled in, followed by the query string. */
 export function targetOf(path: string, { params = {}, query = {} }: AnyParts): string {
   const filled = path.replace(/:(\w+)/g, (_, name: string) => encodeURIComponent(Reflect.get(params, name)));
   const pairs = Object.entries(query).flatMap(([name, value]) =>

@@ -1,9 +1,15 @@
-/** What a higher limit that standbys share means for the site that follows. */
+/**
+ * Describes what raising a standby limit (`STANDBY_LIMITS`) on the primary site means for its standby
+ * cluster.
+ */
 import type { ParameterLayersChange } from "../../cluster/parameters/parameters.ts";
 import { limitsBelow, limitsHeardIn, siteLimitsOf } from "../../cluster/site/site-limits.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 
-/** For a change on the writing site, by what the other one has just said. Its silence refuses nothing. */
+/**
+ * Returns the notices for a parameter change on the primary site, based on the limits that the other site has
+ * just reported. If that site does not answer, the change is not refused.
+ */
 export function noticesOfLimits(
   snapshot: ClusterSnapshot,
   { cluster = {} }: ParameterLayersChange,

@@ -1,4 +1,4 @@
-/** How two linked sites stand to each other around a major upgrade, when no WAL passes between them. */
+/** Describes two linked sites around a major upgrade, while no WAL passes between them. */
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Position } from "../../base/lsn.ts";
 import { isPausedForUpgrade, walOf } from "../../cluster/site/exchange.ts";
@@ -8,7 +8,7 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 
-/** Whole sentences. */
+/** The description and its hint, both as whole sentences. */
 export interface Apart {
   readonly text: string;
   readonly hint: string;
@@ -16,7 +16,10 @@ export interface Apart {
 
 const BY_ITSELF = "No action is needed.";
 
-/** Null: both have the same data, or a halt says more. */
+/**
+ * Describes why no WAL passes between the sites. Null if no major upgrade separates them, if a promotion is
+ * in progress, or if replication is halted, whose reason says more.
+ */
 export function describeMajorsApart(snapshot: ClusterSnapshot): Apart | null {
   const { state, raft } = snapshot;
   const { following, link } = state;
@@ -87,6 +90,7 @@ function ofFollower(snapshot: ClusterSnapshot, name: string, other: SiteData): A
   };
 }
 
+/** Describes how much of the WAL from before the upgrade the standby cluster has. */
 function howWhole(kept: Position | null | undefined, { history, endLsn }: UpgradedFrom): string {
   if (kept == null) return "with WAL up to an unknown position";
   if (kept.timeline !== history.timeline)

@@ -1,4 +1,4 @@
-/** What the following site has found when it tried what it would need as the writer, for people on either site. */
+/** Describes the results of a standby cluster's readiness test, for users on either site. */
 import { formatDuration } from "../../base/duration.ts";
 import { type SiteTrial, TRIAL_STALE_MS } from "../../cluster/site/trials.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -6,7 +6,10 @@ import type { Warning } from "../status/warning.ts";
 import { plain } from "./link-client.ts";
 import type { ReadinessDocument } from "./site-documents.ts";
 
-/** The last result, from this site's leader. Null: no site follows. */
+/**
+ * Describes the last test result, from the status of this site's Raft leader. Null if this cluster neither is
+ * nor has a standby cluster.
+ */
 export function describeLastTrial(snapshot: ClusterSnapshot): ReadinessDocument | null {
   const { state, raft } = snapshot;
   const site = state.following == null ? state.link?.other?.name : state.name;
@@ -16,7 +19,11 @@ export function describeLastTrial(snapshot: ClusterSnapshot): ReadinessDocument 
   return describeTrial(site, state.following == null ? status?.link?.trial : status?.trial);
 }
 
-/** @param site the one that follows. @param trial it may come from a later release. Absent: there is no result. */
+/**
+ * Describes a test result.
+ * @param site the name of the standby cluster.
+ * @param trial the result, which may come from a later release, or null or undefined if there is none.
+ */
 export function describeTrial(site: string, trial: SiteTrial | null | undefined): ReadinessDocument {
   if (trial == null)
     return {
@@ -62,7 +69,7 @@ export function describeTrial(site: string, trial: SiteTrial | null | undefined)
   };
 }
 
-/** The sentences about all that is not known to be ready. */
+/** Returns the sentences about everything that is not known to be ready. */
 export function doubtsIn({ state, checks, text, triedAgoMs }: ReadinessDocument): readonly string[] {
   if (state === "ready") return [];
   const isStale = triedAgoMs === null || triedAgoMs > TRIAL_STALE_MS;
@@ -70,7 +77,7 @@ export function doubtsIn({ state, checks, text, triedAgoMs }: ReadinessDocument)
   return [...(isStale ? [text] : []), ...doubts.map((each) => each.text)];
 }
 
-/** One for each subject that was tried and has failed. */
+/** Returns one warning for each check that was tested and has failed. */
 export function describeUnreadySite(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
   const reporters = snapshot.state.members.flatMap(({ id, name }) => (id === leaderId ? name : []));

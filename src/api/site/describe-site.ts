@@ -1,4 +1,6 @@
-/** How a cluster stands to the primary that it follows, or to its second site. */
+/**
+ * Describes a cluster's relation to its source or to its linked site, and the warnings about that relation.
+ */
 
 import { renderBytes } from "../../base/byte-size.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
@@ -14,7 +16,7 @@ import { describeMajorsApart } from "./describe-majors-apart.ts";
 import { describeLastTrial } from "./describe-readiness.ts";
 import type { SiteDocument } from "./site-documents.ts";
 
-/** Null: the cluster follows nobody, and has no link. */
+/** Returns the site document. Null if the cluster is not a standby cluster, and has no link. */
 export function describeSite(snapshot: ClusterSnapshot, wallMs: number): SiteDocument | null {
   const { following, link } = snapshot.state;
   const site =
@@ -42,7 +44,8 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
   const isSilent = receiver?.silentMs !== undefined;
   const isStreaming = status === null ? null : receiver?.status === "streaming" && !isSilent;
   const found = look?.primary ?? null;
-  // The look is some seconds old, so it is compared with what had arrived by then.
+  // The probe is some seconds old, so the source's position is compared with the WAL that had been received
+  // at that time.
   const receivedLsn = found?.timeline === history.timeline ? look?.receivedLsn : undefined;
   const lagBytes = found === null || receivedLsn === undefined ? null : Math.max(0, found.lsn - receivedLsn);
   const hosts = look?.hosts.map((each) => `${each.address}: ${each.problem ?? `a ${each.state}`}`).join("; ");
@@ -110,7 +113,7 @@ function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
   };
 }
 
-/** The warnings about the source, the linked site, and those that were unlinked. */
+/** Returns the warnings about the source, the linked site, and the sites that were unlinked. */
 export function describeSiteTroubles(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
   return [...describeRivals(snapshot), ...describeStream(snapshot, wallMs), ...describeUncompared(snapshot)];
 }
@@ -135,7 +138,10 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** A cluster may have begun to follow before that was refused, or the grant was revoked. */
+/**
+ * Warns if the login may not read the source's WAL files. Such a login is refused for a new standby cluster,
+ * but this cluster may be older than that check, or the grant may have been revoked.
+ */
 function describeUncompared(snapshot: ClusterSnapshot): Warning[] {
   const { following } = snapshot.state;
   if (following?.source == null) return [];
@@ -146,7 +152,10 @@ function describeUncompared(snapshot: ClusterSnapshot): Warning[] {
   return [{ code: "source-uncompared", reporters: [], text, hint: howToCompare(user, primary.address) }];
 }
 
-/** A site that receives no WAL is no copy that one could rely on. */
+/**
+ * Warns if the standby cluster is not streaming or the link has a problem, because such a site is no reliable
+ * copy.
+ */
 function describeStream(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
   const site = describeSite(snapshot, wallMs);
   const { operations, link } = snapshot.state;

@@ -1,4 +1,7 @@
-/** A planned handover to the other site of the link. */
+/**
+ * Defines the routes of a site switchover, which the API calls a `handover`: the planned swap of the primary
+ * site and its linked standby cluster.
+ */
 
 import { parseMemberName } from "../../base/ids.ts";
 import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
@@ -25,9 +28,15 @@ import { exchangeWith, plain } from "./link-client.ts";
 import { HandoverCheckSchema, HandoverRequestSchema, LEAVE_SLOTS } from "./link-documents.ts";
 import { needsOf } from "./site-needs.ts";
 
-/** For obstacles that end by themselves: the other site has only just begun to follow, or has not copied the latest role yet. */
+/**
+ * How long a switchover waits for objections that resolve by themselves. The other site may only just have
+ * started to replicate, or not have copied the latest role yet.
+ */
 const PATIENCE_MS = 5_000;
-/** For copies of logical slots. PostgreSQL's worker sleeps for up to 30 seconds. */
+/**
+ * How long a switchover waits for the copies of logical slots. PostgreSQL's slot sync worker sleeps for up to
+ * 30 seconds.
+ */
 const SLOTS_PATIENCE_MS = 45_000;
 const POLL_MS = 200;
 const ANSWER_MS = 8_000;
@@ -97,13 +106,17 @@ interface Checked extends Readiness {
   readonly other: OtherSite;
   readonly mark: string | null;
   readonly carriage: Carriage;
-  /** The slots that the copies were compared with. */
+  /** The slot positions that the copies were compared with. */
   readonly goals: readonly PlacedSlot[];
 }
 
+/**
+ * Repeats the check until the other site is ready and its slot copies have caught up, or until the wait times
+ * out.
+ */
 async function checkPatiently(ports: ApiPorts, leavesSlots: boolean): Promise<Checked> {
   const sinceMs = ports.clock.nowMs();
-  // With `leavesSlots` a copy that is behind is better than none.
+  // With `leavesSlots` the copies need not catch up, because a copy that is behind is better than none.
   let checked = await check(ports, leavesSlots ? [] : null, true);
   for (;;) {
     const awaitsSlots = !leavesSlots && checked.carriage.awaited.length > 0;
@@ -115,16 +128,19 @@ async function checkPatiently(ports: ApiPorts, leavesSlots: boolean): Promise<Ch
 }
 
 /**
- * @param given how far the copies of logical slots have to be. Null: as far as the slots are now.
- * @param isAfresh the other site tries its storage anew.
- * @throws {ApiProblem} 409 unless this is the writing site of a link.
+ * Checks once whether the other site could become the primary site.
+ * @param given the positions that the copies of logical slots must have reached, or null for the slots'
+ * present positions.
+ * @param isAfresh whether the other site tests its storage again.
+ * @throws {ApiProblem} 409 unless this is the primary site of a link.
  */
 async function check(
   ports: ApiPorts,
   given: readonly PlacedSlot[] | null,
   isAfresh: boolean,
 ): Promise<Checked> {
-  // A role may have been changed through another member just now. Without a leader, the commit reports that.
+  // A role may have been changed through another member just now, so this member catches up first. If there
+  // is no leader, the later commit reports that.
   await requireConsensus(ports).barrier(ANSWER_MS / 4);
   const snapshot = readSnapshot(ports);
   const { link, following } = snapshot.state;
@@ -177,7 +193,10 @@ function notReady(why: string): Readiness {
   return { objections: [why], notices: [] };
 }
 
-/** The first member that answers speaks for its site: it has asked its leader. */
+/**
+ * Asks all members of the other site in parallel. The first answer stands for the whole site, because that
+ * member has asked its leader.
+ */
 async function askOtherSite(
   ports: ApiPorts,
   link: Link,

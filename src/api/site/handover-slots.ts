@@ -1,4 +1,7 @@
-/** The writing site's logical slots before a handover, and the warning while they lack copies. */
+/**
+ * Reads the primary site's logical slots before a site switchover, and warns while they lack synchronized
+ * copies.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { LOGICAL_SLOTS } from "../../cluster/replication/calls.ts";
@@ -11,7 +14,10 @@ import type { ApiPorts } from "../http/ports.ts";
 import { describeStranded } from "../replication/describe-consumers.ts";
 import type { Warning } from "../status/warning.ts";
 
-/** The slots that the other site could copy, as the primary has them now. The error is a clause. */
+/**
+ * Returns the logical slots that the other site could synchronize, as the primary has them now. The error is
+ * a clause.
+ */
 export async function slotsToCarry(
   ports: ApiPorts,
   state: ClusterState,
@@ -24,7 +30,10 @@ export async function slotsToCarry(
   return ok(whyNoCopies(version) === null ? logical.filter(({ isKept, isLost }) => isKept && !isLost) : []);
 }
 
-/** After a handover only the new primary has the slots, until their consumers have read on. */
+/**
+ * Warns about each logical slot that a standby or the other site has not fully synchronized. This is usual
+ * after a site switchover: only the new primary has the slots until their consumers have read further.
+ */
 export function describeUncopied(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const logical = state.reign === null ? undefined : statusOf(snapshot, state.reign.primaryId)?.logical;

@@ -1,4 +1,7 @@
-/** Requests to a member of the other site. Nothing is sent before its certificate is verified, and its answer is checked like a request. */
+/**
+ * Sends requests to a member of the other site. Nothing is sent before the member's certificate is verified,
+ * and its answer is validated as strictly as a request.
+ */
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { jsonObjectIn } from "../../base/nesting.ts";
@@ -33,10 +36,13 @@ export interface SiteCall {
   readonly deadlineMs: number;
 }
 
-/** `hint` is the other member's, if it has refused. */
+/** A failed request. `hint` is the other member's hint, if that member has refused the request. */
 type CallFailure = SiteFailure & { readonly hint?: string };
 
-/** @returns the answer, which matches its schema, without unknown fields. */
+/**
+ * Sends a request, and repeats it without the top-level fields that the other site refuses as unknown.
+ * @returns the answer, validated against its schema and without unknown fields.
+ */
 export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, CallFailure>> {
   const failure = (why: string) => err({ why, isRefusal: false });
   const answer = await http({
@@ -63,7 +69,10 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
   return ok(Value.Clean(call.answer, value) as Answer);
 }
 
-/** The `Exchange` of the link's loop. With `needs` the answer has its `Readiness`. */
+/**
+ * Sends a message to the other site, as the `Exchange` of `LinkLoop`. If the request has `needs`, the answer
+ * includes that site's `Readiness`.
+ */
 export async function exchangeWith(
   route: Route,
   link: Link,
@@ -92,7 +101,10 @@ export async function exchangeWith(
     : answer;
 }
 
-/** An older release refuses a request with a field at its top that it does not know. Null: the refusal names no such field. */
+/**
+ * Returns the body without the top-level fields that an older release has refused as unknown. Null if the
+ * refusal names no such field.
+ */
 function withoutUnknown(body: object, problem: unknown): object | null {
   const { errors } = (problem ?? {}) as { readonly errors?: unknown };
   if (!Array.isArray(errors)) return null;
@@ -104,7 +116,7 @@ function withoutUnknown(body: object, problem: unknown): object | null {
 function refusalIn(problem: unknown, status: number): CallFailure {
   const { detail, hint } = (problem ?? {}) as { readonly detail?: unknown; readonly hint?: unknown };
   return {
-    // The answer to a guess changes to 429 after some.
+    // After several wrong credentials, the other site answers with 429 instead of 401.
     why:
       status === 429
         ? "it refuses this credential, and has seen too many wrong ones"
@@ -116,7 +128,10 @@ function refusalIn(problem: unknown, status: number): CallFailure {
   };
 }
 
-/** The other site's words go into logs and terminals here. */
+/**
+ * Shortens a text from the other site and replaces its control characters, because it is shown in logs and
+ * terminals here.
+ */
 export function plain(text: string): string {
   return text.slice(0, SAID_LENGTH_MAX).replaceAll(/\p{Cc}/gu, " ");
 }

@@ -1,4 +1,7 @@
-/** The token that makes a link, and the credential with which a site then speaks to the other. Neither opens any other route. */
+/**
+ * Handles the token that creates a link, and the credential with which a linked site then authenticates to
+ * the other. Neither gives access to any route but those of the link.
+ */
 import { createHmac } from "node:crypto";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Link } from "../../cluster/site/link.ts";
@@ -10,12 +13,12 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 
 const LINK_TOKEN = /^gcm_link\.([A-Za-z0-9-]{1,64})\.([A-Za-z0-9-]{16,128})\.([0-9a-f]{64})$/;
 
-/** Like a join token, it pins the CA of the cluster that made it. */
+/** Formats a link token. Like a join token, it pins the CA of the cluster that created it. */
 export function formatLinkToken({ id, secret, caFingerprint }: JoinTokenParts): string {
   return `gcm_link.${id}.${secret}.${caFingerprint}`;
 }
 
-/** The error never contains the text. */
+/** Parses a link token. The error never contains the text, which may be a secret. */
 export function parseLinkToken(text: string): Result<JoinTokenParts, string> {
   const match = LINK_TOKEN.exec(text);
   if (match === null)
@@ -25,7 +28,10 @@ export function parseLinkToken(text: string): Result<JoinTokenParts, string> {
   return ok({ id: match[1] ?? "", secret: match[2] ?? "", caFingerprint: match[3] ?? "" });
 }
 
-/** Each direction has its own, so that a site whose address leads back to itself does not take its own word for the other's. */
+/**
+ * Derives a site's credential from the link's secret. Each direction has its own credential, so that a site
+ * whose requests are routed back to itself does not mistake its own message for the other site's.
+ */
 export function credentialOf({ secret }: Pick<Link, "secret">, isOfFirst: boolean): string {
   return `gcm_site.${createHmac("sha256", secret)
     .update(isOfFirst ? "first site" : "second site")
@@ -35,7 +41,8 @@ export function credentialOf({ secret }: Pick<Link, "secret">, isOfFirst: boolea
 /** @throws {ApiProblem} 401 unless the request is from the linked site. */
 export function requireOtherSite(ports: ApiPorts, request: Request): Link {
   const { link, initialization } = readSnapshot(ports).state;
-  // The first site knows of the link a moment before the second has stored it. That is no guess.
+  // The primary site knows of the link a moment before the new standby cluster has stored it. Its requests in
+  // that moment must not be treated as attempts to guess a credential.
   if (initialization === null) throw outcomeProblem({ ok: false, code: "not-initialized" });
   if (link?.other != null && hasCredential(request, link)) return link;
   throw unauthorized(

@@ -1,4 +1,8 @@
-/** The bodies of the link's routes. Between sites unknown fields are dropped, by the sender if they are at the top of a request: the other site may run a later release. */
+/**
+ * Defines the request and answer bodies of the link's routes. The other site may run a later release, so
+ * unknown fields are dropped between sites. An unknown field at the top level of a request is refused
+ * instead, and the sender repeats the request without it.
+ */
 
 import { t } from "elysia";
 import { IDENT_MAPS_MAX, NAMES_MAX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
@@ -10,7 +14,7 @@ import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 import { ReadinessSchema } from "./site-documents.ts";
 
 const count = t.Number({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, multipleOf: 1 });
-/** Milliseconds since 1970, as far as a `Date` reaches. */
+/** Milliseconds since 1970, up to the largest value that a `Date` can hold. */
 const time = t.Number({ minimum: 0, maximum: 8.64e15 });
 const line = (maxLength: number) => t.String({ maxLength, pattern: ONE_LINE });
 const word = t.String({ pattern: "^[A-Za-z0-9-]{1,128}$" });
@@ -65,7 +69,7 @@ export const FollowSiteRequestSchema = t.Object(
   },
 );
 
-/** Of the request, and of the question before it. */
+/** The description of `leaveSlots`, for both the site switchover's request and the check before it. */
 export const LEAVE_SLOTS =
   "Continue without logical slots that the other site has not fully copied; those slots are lost";
 
@@ -151,13 +155,17 @@ const sought = {
 };
 const limits = t.Record(t.String(), count, { maxProperties: 20 });
 
+/** The first request of a new standby cluster, with which it uses the link token. */
 export const IntroductionSchema = t.Object({
   site,
-  /** Nothing is stored, and the token stays valid. */
+  /** If true, this is a dry run: nothing is stored, and the token stays valid. */
   isTrial: t.Boolean(),
   seeks: t.Optional(trialFiles),
 });
 
+/**
+ * The primary site's answer to an introduction. Unless that was a dry run, `secret` is the link's new secret.
+ */
 export const WelcomeSchema = t.Object({ site, report, secret: word, ...sought });
 
 const wordFields = {
@@ -195,7 +203,7 @@ const wordFields = {
       whyNotRaised: t.Optional(said),
     }),
   ),
-  // A later release may know more states.
+  // The `state` of a check is any string, because a later release may have more states.
   trial: t.Optional(
     t.Object({
       ageMs: count,
@@ -235,9 +243,9 @@ const needs = t.Object({
 export const SiteRequestSchema = t.Object({
   ...wordFields,
   wantsMirror: t.Optional(t.Literal(true)),
-  /** Asks whether the site could take over. */
+  /** Asks whether the receiving site could become the primary site, given these requirements. */
   needs: t.Optional(needs),
-  /** Asks whether the site could copy this major after an upgrade. */
+  /** Asks whether the receiving site could clone this major version after an upgrade. */
   upgradeTo: t.Optional(t.Integer({ minimum: 1, maximum: 99 })),
   wantsTrial: t.Optional(t.Literal(true)),
   wantsNeeds: t.Optional(t.Literal(true)),
@@ -246,7 +254,10 @@ export const SiteRequestSchema = t.Object({
 
 const names = t.Array(line(1_000), { minItems: 1, maxItems: NAMES_MAX });
 const places = t.Array(count, { maxItems: RULES_MAX });
-/** The catalog loop quotes all that it sends, and checks each declaration against the server. */
+/**
+ * Declarations are not validated in detail here, because the catalog loop quotes everything that it sends,
+ * and checks each declaration against the server.
+ */
 const declarations = t.Record(t.String(), t.Record(t.String(), t.Unknown()), { maxProperties: DECLARED_MAX });
 
 const rule = t.Object({
@@ -290,7 +301,7 @@ export const SiteAnswerSchema = t.Object({
   mirror: t.Optional(mirror),
   needs: t.Optional(needs),
   ...sought,
-  /** The answer to `needs`, or to `upgradeTo`. */
+  /** The objections in answer to `needs`, or to `upgradeTo`. */
   objections: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
   notices: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
 });

@@ -1,4 +1,7 @@
-/** The two routes that the other site calls. They take no API token, and the link opens no other route. */
+/**
+ * Defines the two routes that the other site calls. They accept no API token, and the link's credentials give
+ * access to no other route.
+ */
 
 import { Value } from "@sinclair/typebox/value";
 import type { TSchema } from "elysia";
@@ -28,7 +31,7 @@ import { requireInvited, requireOtherSite } from "./link-credential.ts";
 import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";
 import { needsOf, seekInArchive } from "./site-needs.ts";
 
-/** Shorter than the other site waits. */
+/** The time limit for a commit or a read barrier. It is shorter than the other site waits for the answer. */
 const COMMIT_MS = 1_000;
 
 const OBJECTIONS_MAX = 20;
@@ -42,7 +45,7 @@ export const linkExchangeRoutes = [
     answers: {},
     takesKey: false,
     async run({ ports, request, body }, commit) {
-      // The token may have been made through another member just now.
+      // The token may have been created through another member just now, so this member catches up first.
       await requireConsensus(ports).barrier(COMMIT_MS);
       const link = requireInvited(ports, request);
       const { site, isTrial, ...question } = known<{ site: OtherSite; isTrial: boolean; seeks?: TrialFiles }>(
@@ -50,7 +53,8 @@ export const linkExchangeRoutes = [
         body,
       );
       const other = storable(site, readSnapshot(ports).state.featureLevel);
-      // The token's secret ends here. Only this answer has the next one.
+      // The token's secret is replaced here, so the token works only once. The other site learns the new
+      // secret only from this answer.
       const secret = isTrial ? link.secret : ports.newSecret();
       if (!isTrial) await commit({ kind: "update-link", linkId: link.id, other, secret });
       const { state } = readSnapshot(ports);
@@ -103,12 +107,15 @@ export const linkExchangeRoutes = [
   }),
 ];
 
-/** A checked body without the fields that only a later release knows. */
+/** Returns a validated body without the fields that only a later release knows. */
 function known<Body>(schema: TSchema, body: unknown): Body {
   return Value.Clean(schema, body) as Body;
 }
 
-/** The answer's `heard` tells the other site whether this has worked, and it asks again if not. */
+/**
+ * Commits what is new in the other site's message. A failure is ignored: the answer's `heard` shows the other
+ * site whether its report was committed, and that site sends it again if not.
+ */
 async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<void> {
   const consensus = requireConsensus(ports);
   for (const change of newsIn(link, word, consensus.state.featureLevel))
@@ -118,9 +125,13 @@ async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<voi
     );
 }
 
-// What a member answers when the other site asks about a handover, or for its own trials.
+// The functions below answer the other site's questions about a site switchover, and about its readiness
+// tests.
 
-/** On the following site. Of the trial only a shared archive is an objection: all else is told, and a person decides. */
+/**
+ * On the standby cluster, reports whether it could become the primary site. Of the readiness test's findings,
+ * only a shared archive is an objection. All others are notices, on which an operator decides.
+ */
 async function readinessFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boolean): Promise<Readiness> {
   const trial = await trialFor(ports, needs, isAfresh);
   const snapshot = readSnapshot(ports);
@@ -138,17 +149,21 @@ async function readinessFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boo
   };
 }
 
-/** The leader makes the trials, so that `status` says the same afterwards. */
+/**
+ * Asks the Raft leader for the readiness test's result. The leader runs all tests, so that `status` shows the
+ * same result afterwards.
+ */
 async function trialFor(ports: ApiPorts, needs: HandoverNeeds, isAfresh: boolean): Promise<SiteTrial | null> {
   const snapshot = readSnapshot(ports);
   const { leaderId } = snapshot.raft;
   if (leaderId === null || snapshot.state.following == null) return null;
   const asked = await ports.ask(leaderId, TRY_SITE, isAfresh ? { needs } : {});
-  // A leader of release 0.4.0 makes none. The last one has its age with it.
+  // A leader of release 0.4.0 runs no tests. If the call fails, the last published result is used, which
+  // carries its age.
   return asked.ok ? asked.value : (statusOf(snapshot, leaderId)?.trial ?? null);
 }
 
-/** On the writing site. */
+/** On the primary site, answers the requests of the standby cluster's readiness test. */
 async function answerTrial(ports: ApiPorts, { wantsNeeds, seeks }: TrialQuestion): Promise<TrialAnswer> {
   const needs = wantsNeeds === true ? await needsOf(ports, readSnapshot(ports)) : "";
   return {

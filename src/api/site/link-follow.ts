@@ -1,4 +1,7 @@
-/** The second site's side of a new link. All is checked with the token first, so a refusal leaves nothing on either site. */
+/**
+ * Links a new cluster to a primary site, on the side of the future standby cluster. Everything is checked in
+ * dry runs before the token is used up, so a refusal leaves nothing behind on either site.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -29,7 +32,10 @@ import { WelcomeSchema } from "./link-documents.ts";
 import { requireFollowable } from "./source-routes.ts";
 
 const INTRODUCTION_MS = 15_000;
-/** The first site's primary makes the link's role, and gives it a new password, a moment after the commit. */
+/**
+ * How long to wait for the login to work. The primary site creates the link's role, and later changes its
+ * password, a moment after each commit.
+ */
 const ROLE_MS_MAX = 10_000;
 const ROLE_POLL_MS = 250;
 const BARRIER_MS = 2_000;
@@ -40,7 +46,11 @@ interface Welcome extends TrialAnswer {
   readonly secret: string;
 }
 
-/** @param onChange is called once the token is used. @throws {ApiProblem} */
+/**
+ * Checks the link, uses up the token, and returns the command that makes this cluster a standby cluster.
+ * @param onChange is called once the token is used up.
+ * @throws {ApiProblem} if either site refuses.
+ */
 export async function followSite(
   ports: ApiPorts,
   { address, token: text }: { readonly address: string; readonly token: string },
@@ -62,7 +72,8 @@ export async function followSite(
   await requireNew(ports, token.value);
   const { site: other, report: theirs, secret } = await introduce(false);
   onChange();
-  // Without this the head's first copy would be refused. It tries again by itself, so the result does not matter.
+  // Without this wait for the new password, the standby leader's first clone would be refused. A refused
+  // clone is retried automatically, so the result does not matter.
   await awaitLogin(ports, headId, { site: other, report: theirs, secret });
   const { systemIdentifier } = primary;
   return {
@@ -77,13 +88,19 @@ export async function followSite(
   };
 }
 
-/** The part of a change after which the secrets in this host's spec file link no site. */
+/**
+ * Returns the field of a command that marks the shared secrets in this host's spec file as spent, so that
+ * they cannot link a site any more.
+ */
 export async function spentByFile(ports: ApiPorts): Promise<{ readonly spentHashes?: readonly string[] }> {
   const spentHashes = await ports.sharedHashes();
   return spentHashes.length === 0 || readSnapshot(ports).state.featureLevel < 7 ? {} : { spentHashes };
 }
 
-/** @returns the member that will copy the first site. */
+/**
+ * Requires that this cluster is new, and can become a standby cluster.
+ * @returns the member that will be the standby leader, and clone the primary site.
+ */
 async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<MemberId> {
   if ((await requireConsensus(ports).barrier(BARRIER_MS)).kind !== "reached")
     throw new ApiProblem({
@@ -111,7 +128,10 @@ async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<Membe
   return head.id;
 }
 
-/** @throws {ApiProblem} 409 if this cluster's members need a password that the first site would not keep. */
+/**
+ * @throws {ApiProblem} 409 if this cluster's members need a password that the primary site would not
+ * maintain.
+ */
 export function requireSharedPassword(state: ClusterState, first: OtherSite): void {
   if (first.sharesPassword === true || !isPasswordAsked(state)) return;
   throw conflict(
@@ -121,7 +141,11 @@ export function requireSharedPassword(state: ClusterState, first: OtherSite): vo
   );
 }
 
-/** What cannot be tried now is no obstacle: the trials go on while the site follows. @throws {ApiProblem} 409 */
+/**
+ * Requires that the two sites do not share a WAL archive. A test that cannot be run now is no obstacle,
+ * because the readiness tests continue once the site replicates.
+ * @throws {ApiProblem} 409 if the archive is shared.
+ */
 async function requireOwnArchive(
   ports: ApiPorts,
   first: string,
@@ -194,7 +218,10 @@ async function introduction(
   });
 }
 
-/** Returns when the head can log in with this secret, or after some time. */
+/**
+ * Waits until the standby leader can log in to the primary site with this secret, for at most `ROLE_MS_MAX`.
+ * Returns the source either way.
+ */
 async function awaitLogin(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome): Promise<Source> {
   const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;
   const untilMs = ports.clock.nowMs() + ROLE_MS_MAX;

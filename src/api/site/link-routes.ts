@@ -1,4 +1,4 @@
-/** Links a second site to this cluster, and ends the link. */
+/** Defines the routes that create, use and remove the link between a primary site and a standby cluster. */
 import { memberById } from "../../cluster/state.ts";
 import { certificateFingerprint } from "../http/credential.ts";
 import { action, command, operation } from "../http/endpoint.ts";

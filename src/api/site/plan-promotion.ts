@@ -1,4 +1,6 @@
-/** What a site would lose if it got a primary now, by what its members see when they are asked. */
+/**
+ * Works out what a site would lose if it were promoted now, from what its members see when they are asked.
+ */
 
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
@@ -20,15 +22,23 @@ import { describeDatabaseTroubles } from "../status/describe-fitness.ts";
 import { describeLastTrial, doubtsIn } from "./describe-readiness.ts";
 
 export interface PromotionPlan {
-  /** The epoch that would end, or the term of the offer that would be taken back. */
+  /**
+   * The number of the epoch that the promotion would end, or the term of the offer that it would withdraw.
+   */
   readonly number: number;
   readonly position: EpochPosition;
   readonly findings: readonly string[];
-  /** Null: nothing that the source has acknowledged so far. */
+  /**
+   * A description of the possible data loss. Null if no commit that the source has acknowledged so far would
+   * be lost.
+   */
   readonly loss: string | null;
 }
 
-/** @throws {ApiProblem} 409 if the site has a primary of its own, or no member could become one. */
+/**
+ * Plans the promotion of a standby cluster, or of a site that waits for the answer to its offer.
+ * @throws {ApiProblem} 409 if the site has a primary of its own, or no member could become one.
+ */
 export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<PromotionPlan> {
   const { following, link, reign } = snapshot.state;
   if (following != null) return planEnd(ports, snapshot, following);
@@ -109,7 +119,10 @@ async function planEnd(
   return { ...plan, findings: [...findings, SUBSCRIPTIONS], loss: `${lost}. ${alive}` };
 }
 
-/** Null: nothing shows that the linked site has data of another major. */
+/**
+ * Describes the loss if the linked site has data of another major version. Null if there is no evidence of
+ * such data.
+ */
 function lossOfOtherMajor(state: ClusterState, own: Position, primary: SourcePrimary | null): string | null {
   const [name, other] = [state.link?.other?.name, otherData(state)];
   const isOther = other !== null || (primary !== null && primary.systemIdentifier !== state.systemIdentifier);
@@ -131,7 +144,11 @@ const NOT_ALONG = "Replication slots and the contents of unlogged tables were no
 const SUBSCRIPTIONS =
   "If the data has subscriptions, they are paused before any of them runs: their publishers do not send the lost changes again.";
 
-/** Nothing is tried anew: storage that hangs must not delay a promotion. A new leader has only what the members report by themselves. */
+/**
+ * Returns the sentences about the last readiness test. No new test is run, because storage that hangs must
+ * not delay a promotion. A new leader has no result yet, so the database problems that the members report are
+ * listed instead.
+ */
 function lastTrialOf(snapshot: ClusterSnapshot): readonly string[] {
   const readiness = describeLastTrial(snapshot);
   if (readiness === null) return [];
@@ -146,7 +163,7 @@ function ifBothPromoted(other: string | undefined): string {
   return `If an operator promotes ${other} too, one of the two sites is demoted when they meet and loses its writes, and it may be this one`;
 }
 
-/** Of the members that may become primary, the furthest first. */
+/** Returns where the WAL ends on each member that may become primary, the furthest first. */
 async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
   const ends = await Promise.all(
     promotableMembers(snapshot).map(async (member) => {
@@ -166,8 +183,9 @@ async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
 }
 
 /**
- * A head that has stopped to copy another major waits for minutes for a source that has fallen silent. Its own data has at least its last
- * checkpoint, and its pledge ends the copy.
+ * Estimates the end of the WAL on a standby leader that has stopped its server to clone another major
+ * version. If the source has become unresponsive, that clone waits for minutes. The member's old data has at
+ * least its last checkpoint, and its pledge cancels the clone.
  */
 function endBesideCopy(state: ClusterState, status: MemberStatus) {
   const postgres = status.besideClone ?? status.postgres;
@@ -187,10 +205,13 @@ function describeHost({ address, state, problem, position }: SourceHost): string
   return `${address} ${words[state]}.`;
 }
 
-/** How long a person may accept a loss after it was shown. */
+/** How long an operator may accept a loss after it was shown. */
 export const LOSS_TOKEN_MS = 300_000;
 
-/** Names the plan and an expiry, so nobody accepts a loss that was not shown. */
+/**
+ * Creates the token with which an operator accepts a loss. The token is signed and names the plan and an
+ * expiry, so nobody can accept a loss that was not shown.
+ */
 export function lossToken(
   { authority }: ClusterState,
   { number, position }: PromotionPlan,
@@ -200,7 +221,11 @@ export function lossToken(
   return `${fields}:${sealOf("site-loss", fields, authority.privateKeyPem)}`;
 }
 
-/** @throws {ApiProblem} 422 if it is not genuine; 409 if it is too old, or the site has less than was shown. */
+/**
+ * Verifies a token from `lossToken`.
+ * @throws {ApiProblem} 422 if the token is not genuine, or 409 if it has expired, is for another epoch or
+ * offer, or the site has less WAL than was shown.
+ */
 export function requireAccepted(
   { authority }: ClusterState,
   plan: PromotionPlan,

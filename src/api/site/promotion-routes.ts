@@ -6,7 +6,7 @@ import { describeLastTrial } from "./describe-readiness.ts";
 import { LOSS_TOKEN_MS, lossToken, planPromotion, requireAccepted } from "./plan-promotion.ts";
 import { PromotionRequestSchema, PromotionSchema } from "./site-documents.ts";
 
-/** Gives a site a primary without the other site's help. */
+/** The routes that promote a site without the other site's cooperation. */
 export const promotionRoutes = [
   read("GET /v1/site/promotion", {
     scope: "operator",

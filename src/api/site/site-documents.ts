@@ -1,4 +1,4 @@
-/** Schemas of a cluster that follows a primary elsewhere, or has a second site. */
+/** Defines the API schemas for a standby cluster, and for a cluster that has a linked site. */
 import { type Static, t } from "elysia";
 import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
 import { slotName } from "../replication/slot-documents.ts";

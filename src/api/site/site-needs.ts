@@ -1,4 +1,7 @@
-/** The writing site's side of the other one's trials: what its primary has, and what its archive shows. */
+/**
+ * Provides the primary site's part of the standby cluster's readiness test: the requirements of its primary,
+ * and a search of its WAL archive.
+ */
 import { isLogical } from "../../cluster/replication/logical-slots.ts";
 import { TRY_STORAGE } from "../../cluster/site/calls.ts";
 import { certificateNeedsOf } from "../../cluster/site/certificate-check.ts";
@@ -11,7 +14,10 @@ import { librariesOf } from "../../job-launch/try-site.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
-/** A text: why this site cannot say them. */
+/**
+ * Returns what the standby cluster must match to become the primary site, or a text that says why this site
+ * cannot determine that.
+ */
 export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<HandoverNeeds | string> {
   const { state } = snapshot;
   const { reign, spec } = state;
@@ -52,7 +58,7 @@ export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promi
   };
 }
 
-/** Has the primary's host look for the other site's files in this site's archive. */
+/** Asks the primary's host to search this site's WAL archive for the other site's test files. */
 export async function seekInArchive(ports: ApiPorts, files: TrialFiles): Promise<TrialAnswer> {
   const { reign } = readSnapshot(ports).state;
   if (reign === null) return { whyNotSought: "the other site has no primary" };

@@ -1,10 +1,16 @@
-/** One file serves both sites of a link, so the one that follows skips what it copies from the other (`cluster/site/mirror.ts`). */
+/**
+ * Lets one spec file serve both sites of a link. The standby cluster skips the sections that it copies from
+ * the primary site (`cluster/site/mirror.ts`).
+ */
 import { isSameJson } from "../../base/json-hash.ts";
 import { ApiProblem } from "../http/problem.ts";
 import type { SpecCall } from "../spec/section.ts";
 import { SECTIONS, type SpecBody, targetOf } from "../spec/spec-body.ts";
 
-/** The document without those sections, and a notice if they say something else than this site has. */
+/**
+ * On a linked standby cluster, returns the spec without the sections `access` and `declared`, with a notice
+ * if they differ from what this site has.
+ */
 export function skipMirrored(
   call: SpecCall,
   sent: SpecBody,
@@ -31,7 +37,8 @@ function differs(call: SpecCall, body: SpecBody): boolean {
     const target = targetOf(call, body);
     return SECTIONS.some(({ key, isSame = isSameJson }) => !isSame(call.state.spec[key], target[key]));
   } catch (error) {
-    // It may name members or secrets that only the writing site has, which is the one to judge it.
+    // A section that is refused here counts as different. It may name members or secrets that only the
+    // primary site has, so only that site can validate it.
     if (error instanceof ApiProblem) return true;
     throw error;
   }

@@ -1,4 +1,7 @@
-/** A cluster that follows a primary of Patroni's, or a plain server. */
+/**
+ * Defines the routes that create a standby cluster of an external source, such as a Patroni cluster or a
+ * plain server, and that change a standby cluster's source.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { certificatesIn } from "../../base/pem.ts";
@@ -75,7 +78,11 @@ export const sourceRoutes = [
   }),
 ];
 
-/** @throws {ApiProblem} 409 while this site is the way back, or the head finds no primary with that data. */
+/**
+ * Returns the command that starts the clone of the linked site's other major version.
+ * @throws {ApiProblem} 409 while this site keeps its data for the rollback window, or if the standby leader
+ * finds no primary with the other site's data.
+ */
 async function copyOtherMajor(
   ports: ApiPorts,
   { state }: ClusterSnapshot,
@@ -95,7 +102,11 @@ async function copyOtherMajor(
   return { kind: "begin-renewal", epoch, renewal: renewalOf(other, primary) };
 }
 
-/** @throws {ApiProblem} 422 */
+/**
+ * Validates and normalizes the source in a request.
+ * @throws {ApiProblem} 422 if a port or the CA certificate is not valid, or the certificate does not match
+ * the TLS mode.
+ */
 function sourceIn({
   hosts,
   user = REPLICATION_ROLE,
@@ -122,9 +133,11 @@ function sourceIn({
 }
 
 /**
- * Any member may become the head, so each one that answers tries the source.
+ * Requires that this cluster can replicate from the source. Any member may become the standby leader, so
+ * every reachable member tests the source.
  *
- * @returns the primary, and what would work less well, as the head finds them.
+ * @returns the source's primary and the notices about what would work less well, as the standby leader finds
+ * them.
  * @throws {ApiProblem} 409 `source-unfit`, with every reason.
  */
 export async function requireFollowable(

@@ -1,4 +1,4 @@
-/** Versions of the cluster's settings. */
+/** Describes the versions of the spec for the API: their changes, and who last set each value. */
 
 import { isRecord } from "../../base/records.ts";
 import { type Hides, maskedAt } from "../../cluster/spec/secrets.ts";
@@ -10,7 +10,7 @@ import type { SpecBlameDocument, SpecChangeDocument, SpecVersionDocument } from 
 
 const BLAMED_MAX = 2_000;
 
-/** One version, with masked secrets. */
+/** Describes one version of the spec, with masked secrets. */
 export function describeVersion(
   state: ClusterState,
   version: SpecVersion,
@@ -31,7 +31,10 @@ export function describeVersion(
   };
 }
 
-/** The changes of a version, with masked secrets. Guacamole's own notes are left out. */
+/**
+ * Describes changes of the spec, with masked secrets. The fields that guacamole adds for its own bookkeeping
+ * are omitted.
+ */
 export function describeChanges(
   state: ClusterState,
   changes: readonly SpecChange[],
@@ -43,13 +46,16 @@ export function describeChanges(
     .map(({ path, ...rest }) => ({ ...rest, path: pathText(named(state, path)) }));
 }
 
-/** Fields that guacamole adds itself: the generation and the scope of a change. */
+/**
+ * Checks whether a path leads to a field that guacamole adds itself, to record the generation of a change or
+ * whether `admin` made it.
+ */
 function isBookkeeping([section, part, , last]: readonly string[]): boolean {
   if (section !== "access" && section !== "declared") return false;
   return part === "revision" || part === "untrusted" || last === "since" || last === "isTrusted";
 }
 
-/** With the members' names instead of their ids. */
+/** Replaces the member id in the path of a member's parameter with the member's name. */
 function named({ members }: ClusterState, path: readonly string[]): readonly string[] {
   const isOfMember = path.slice(0, 3).join(".") === "postgres.parameters.members";
   if (!isOfMember) return path;
@@ -60,7 +66,7 @@ interface ShownChange extends Omit<SpecChangeDocument, "path"> {
   readonly path: readonly string[];
 }
 
-/** Lists what was added or removed value by value. */
+/** Describes one change. An object that was added or removed is listed as one change for each value in it. */
 function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly ShownChange[] {
   const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): ShownChange => {
     const shown = { path: of, at: from, before: maskedAt(of, was, hides), after: maskedAt(of, is, hides) };
@@ -74,7 +80,10 @@ function describeChange({ path, at, before, after }: SpecChange, hides: Hides): 
   return [described(path, at ?? null, before, after)];
 }
 
-/** Each value with its path. A role or database without attributes counts as a value. */
+/**
+ * Returns each value inside `value` with its path. A role or database without attributes is listed as a
+ * value.
+ */
 function shownLeaves(value: unknown, path: readonly string[]) {
   return leavesOf(withoutBookkeeping(value, path), path).filter(
     (leaf) => leaf.path.length > 2 || !isEmptyObject(leaf.value),
@@ -94,7 +103,7 @@ function isEmptyObject(value: unknown): boolean {
   return isRecord(value) && Object.keys(value).length === 0;
 }
 
-/** The author of each value whose path starts with `prefix`. */
+/** Describes which version and author last set each value whose path starts with `prefix`. */
 export function describeBlame(state: ClusterState, prefix: string, hides: Hides): SpecBlameDocument {
   const all = blame(state)
     .filter(({ path }) => !isBookkeeping(path))

@@ -1,4 +1,7 @@
-/** The settings whose values the sender of a spec has read from files. They are secrets whatever their names. */
+/**
+ * Handles the settings whose values the sender of a spec has read from files. They are treated as secrets,
+ * whatever their names are.
+ */
 import { parseParameterName } from "../../cluster/parameters/parameters.ts";
 import { isSecretIn, newFromFiles } from "../../cluster/spec/secrets.ts";
 import { mayDo } from "../http/access.ts";
@@ -6,12 +9,17 @@ import { contradiction, type SpecCall } from "./section.ts";
 
 const NAMES_MAX = 1_000;
 
-/** Their part of the change, all such names after it, and what the sender is told. @throws {ApiProblem} 422 */
+/**
+ * Reads the query parameter `fromFiles`. Returns the field to add to the Raft command (`change`), the
+ * recorded and the new names together (`all`), and notices for the sender.
+ * @throws {ApiProblem} 422 if there would be too many names.
+ */
 export function readFromFiles({ state, caller: { scopes } }: SpecCall, sent = "") {
   const named = new Set(sent.split(",").flatMap((name) => parseParameterName(name) ?? []));
   const names = [...named].filter((name) => !isSecretIn(state, name));
   const all = [...(state.fromFiles ?? []), ...names];
-  // A viewer may send a spec to compare it, and changes nothing.
+  // A caller with only the scope `viewer` may send a spec for comparison, but must not change the list of
+  // secrets.
   if (names.length === 0 || !(mayDo(scopes, "operator") || mayDo(scopes, "access")))
     return { change: {}, all, notices: [] };
   if (all.length > NAMES_MAX)

@@ -1,4 +1,4 @@
-/** All that builds the same cluster again, for `guacamole spec export --full`. */
+/** The endpoint that returns everything needed to rebuild the cluster, for `guacamole spec export --full`. */
 import { type Static, t } from "elysia";
 import { READ_ORIGIN } from "../../cluster/members/calls.ts";
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
@@ -88,7 +88,12 @@ export const fullSpecRoutes = [
   }),
 ];
 
-/** Null: there is no data. @throws {ApiProblem} 503, since a file without it would quietly build a cluster with another locale. */
+/**
+ * Asks the members in turn for the encoding, locale and WAL segment size of the data. Returns null if the
+ * cluster has no data.
+ * @throws {ApiProblem} 503 if no member answers, because an export without these values would silently build
+ * a cluster with another locale.
+ */
 async function originOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<DataOrigin | null> {
   const { state } = snapshot;
   if (state.initialization === null) return null;
@@ -107,7 +112,11 @@ async function originOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<Dat
   });
 }
 
-/** A site that follows has the names of members in the rules from its own side. */
+/**
+ * Returns the spec with the `pg_hba.conf` rules as the primary site has them. A linked standby cluster stores
+ * the member names in these rules from its own point of view, so the prefix for the other site must be
+ * swapped.
+ */
 function asWriterHas({ spec, link, following }: ClusterState): ClusterSpec {
   if (link == null || following == null || spec.access === undefined) return spec;
   return { ...spec, access: { ...spec.access, ...turnedAccess(spec.access) } };

@@ -1,4 +1,7 @@
-/** A masked secret that is sent back stands for the present value at the same place. */
+/**
+ * Resolves masks in requests. A masked secret (`***`) that a client sends back stands for the present value
+ * at the same path.
+ */
 
 import { own } from "../../base/records.ts";
 import { type Hides, MASK, unmasked } from "../../cluster/spec/secrets.ts";
@@ -7,9 +10,9 @@ import { ApiProblem } from "../http/problem.ts";
 type Values = Readonly<Record<string, string | null>>;
 
 /**
- * Parameters or settings by name, with their secrets.
- *
- * @param hides the names whose `***` is a mask. In a spec that is all of them, since it may be the export of a cluster with other secrets.
+ * Returns the sent parameters or settings, with each mask replaced by the present value.
+ * @param hides selects the names for which `***` is a mask and not a literal value. For a spec that is every
+ * name, because the spec may be the export of a cluster in which other names are secret.
  * @throws {ApiProblem} 422 for a mask without a present value.
  */
 export function unmaskedValues(sent: Values = {}, present: Values = {}, hides: Hides = () => true): Values {
@@ -23,6 +26,7 @@ export function unmaskedValues(sent: Values = {}, present: Values = {}, hides: H
   );
 }
 
+/** Creates the 422 error for a mask that has no present value to stand for. */
 export function maskOfNothing(field: string): ApiProblem {
   return new ApiProblem({
     status: 422,

@@ -1,6 +1,7 @@
 /**
- * A section of the spec is one declaration, in its subject's folder, and one line in `spec-body.ts`. It is then part of
- * the export, of `PUT /v1/spec` and of a rollback. Its own routes get the same checks from `changeSections`.
+ * Defines how a section of the spec is declared for the API. Each section has one declaration in its
+ * subject's folder, and one line in `spec-body.ts`. That makes the section part of the export, of `PUT
+ * /v1/spec` and of a rollback. The section's own routes get the same checks by calling `changeSections`.
  */
 import type { Static, TSchema } from "@sinclair/typebox";
 import type { Hides } from "../../cluster/spec/secrets.ts";
@@ -17,40 +18,68 @@ export const SECTION_SCOPES = ["operator", "access", "admin"] as const;
 
 /** A request to change the spec. */
 export interface SpecCall extends Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state"> {
-  /** See `declares` of `validateParameters`. */
+  /**
+   * If true, a parameter of an unknown library is accepted as a custom setting. See `declares` of
+   * `validateParameters`.
+   */
   readonly declaresSettings?: boolean;
-  /** The sender has the publishers' passwords from elsewhere than its file. */
+  /**
+   * If true, plain-text passwords of subscriptions are accepted, because the sender has not taken them from
+   * the spec file itself.
+   */
   readonly hasPasswords?: boolean;
-  /** As in the change `change-spec`. */
+  /**
+   * The names of the settings that become secrets because their values came from files, as in the Raft
+   * command `change-spec`.
+   */
   readonly fromFiles?: readonly string[];
 }
 
 export interface Section<Key extends SectionKey = SectionKey, Schema extends TSchema = TSchema> {
   readonly key: Key;
-  /** Needed to change the section. */
+  /** The scope that a caller needs to change the section. */
   readonly scope: (typeof SECTION_SCOPES)[number];
-  /** As it is shown and sent. Null, where it is allowed, removes the section. */
+  /**
+   * The section's schema in answers and requests. If the schema allows null, sending null removes the
+   * section.
+   */
   readonly schema: Schema;
-  /** Shown while the section is not set. A new section has none, so that an upgrade does not change the export. */
+  /**
+   * Returns the value to show while the section is not set. A newly introduced section must not have this
+   * function, so that an upgrade of guacamole does not change the export.
+   */
   readonly whileUnset?: (spec: ClusterSpec) => Stored<Key> | null;
-  /** In the form of a request, with masked secrets. `state` has the spec that is shown, which may be an earlier one. */
+  /**
+   * Converts the stored section to the form of a request, with masked secrets. `state.spec` is the spec that
+   * is shown, which may be an earlier version.
+   */
   show(stored: Stored<Key>, state: ClusterState, hides: Hides): NoInfer<Static<Schema>>;
-  /** The stored form; null if it has only defaults. A rollback skips this. @throws {ApiProblem} 422 */
+  /**
+   * Converts a sent section to its stored form, or to null if it has only default values. A rollback does not
+   * call this method.
+   * @throws {ApiProblem} 422
+   */
   read(sent: NoInfer<NonNullable<Static<Schema>>>, call: SpecCall): Stored<Key> | null;
-  /** Absent: the stored forms are compared. */
+  /** Checks whether two stored forms of the section mean the same. If absent, they are compared as JSON. */
   isSame?(present: ClusterSpec[Key], wanted: ClusterSpec[Key]): boolean;
-  /** Runs if the section differs in `target`, the whole new spec. @throws {ApiProblem} */
+  /**
+   * Validates the section against `target`, the whole new spec. It is called only if the section has changed.
+   * @throws {ApiProblem}
+   */
   check?(target: ClusterSpec, call: SpecCall): void;
-  /** The checks that need the members. They take the longest, so they run after every section's `check`. */
+  /**
+   * Runs the checks that must ask the members. These checks take the longest, so they run after every
+   * section's `check`.
+   */
   checkOnServers?(target: ClusterSpec, call: SpecCall): Promise<ServerCheck<Key>>;
 }
 
 interface ServerCheck<Key extends SectionKey> {
-  /** To be stored instead of the target's section. */
+  /** The value to store instead of the section in the target spec. */
   readonly stored?: Stored<Key> | null;
-  /** Which effects come later, one sentence each. */
+  /** One sentence for each effect of the change that comes later. */
   readonly notices?: readonly string[];
-  /** The members whose PostgreSQL checked the rules for connections. */
+  /** The members whose PostgreSQL has checked the `pg_hba.conf` rules. */
   readonly tried?: HbaDocument["tried"];
 }
 
@@ -61,7 +90,9 @@ export function section<Key extends SectionKey, Schema extends TSchema>(
   return { key, ...declared };
 }
 
-/** Null or undefined removes a section that has a default. */
+/**
+ * New values for some sections. Null or undefined removes an optional section, so that its default applies.
+ */
 export type SectionValues = {
   readonly [Key in SectionKey]?: undefined extends ClusterSpec[Key]
     ? Stored<Key> | null | undefined
@@ -73,7 +104,7 @@ export function withSections(spec: ClusterSpec, values: SectionValues): ClusterS
   return { durability: spec.durability, timing: spec.timing, ...Object.fromEntries(entries) };
 }
 
-/** 422 for a value that does not fit the other settings, or the cluster. */
+/** Creates the 422 error for a value that conflicts with the other settings or with the cluster. */
 export function contradiction(field: string, what: string): ApiProblem {
   return invalidInput(`${field}: ${what}. Nothing was changed.`);
 }

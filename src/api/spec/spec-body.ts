@@ -1,4 +1,7 @@
-/** All settings as one document. The answer to a read can be sent back. */
+/**
+ * Joins all sections of the spec into one API document. A client can send the answer of `GET /v1/spec` back
+ * unchanged.
+ */
 import type { Static, TOptional } from "@sinclair/typebox";
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -24,7 +27,7 @@ import { breakGlass } from "../roles/break-glass-section.ts";
 import { declared } from "../roles/declared-section.ts";
 import { type Section, type SectionKey, type SpecCall, withSections } from "./section.ts";
 
-/** In the order of the document, and of the checks. */
+/** All sections, in the order in which the document lists them and in which they are checked. */
 const BY_KEY = {
   durability,
   failover,
@@ -45,7 +48,7 @@ const BY_KEY = {
 
 export const SECTIONS: readonly Section[] = Object.values(BY_KEY);
 
-/** What a document can have. */
+/** The sections that a document can have: the members' tags, and the sections of the spec. */
 export const DOCUMENT_SECTIONS: readonly (Pick<Section, "scope" | "schema"> & { readonly key: string })[] = [
   members,
   ...SECTIONS,
@@ -85,7 +88,7 @@ export const SpecBodySchema = t.Object(
 );
 export type SpecBody = Static<typeof SpecBodySchema>;
 
-/** A present or earlier spec, with masked secrets and parameters. */
+/** Describes the present spec or an earlier version, with secrets and hidden parameters masked. */
 export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hides): SpecBody {
   const [archive, rest] = [archiveSettingOf(spec), withoutArchiveCommands(spec)];
   const shown = SECTIONS.flatMap(({ key, whileUnset, show }) => {
@@ -97,8 +100,8 @@ export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hide
 }
 
 /**
- * The spec that a document asks for. Sections that are missing, or are sent as they are shown, keep their very object.
- *
+ * Returns the spec that a document asks for. A section that is missing, or is sent exactly as the API shows
+ * it, keeps the identical object of the present spec.
  * @throws {ApiProblem} 422 for invalid values, and for a mask without a present value.
  */
 export function targetOf(call: SpecCall, body: SpecBody): ClusterSpec {

@@ -1,3 +1,4 @@
+/** The schemas of the API's answers about the spec and its versions. */
 import { type Static, t } from "elysia";
 import { orNull } from "../http/schema.ts";
 import { SpecBodySchema } from "./spec-body.ts";

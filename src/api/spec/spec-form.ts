@@ -1,4 +1,7 @@
-/** The form of a spec file, for the programs that read one: the sections of `PUT /v1/spec`, and how the cluster gets its first data. */
+/**
+ * The schema of a spec file, for the programs that read such a file. It has the sections of `PUT /v1/spec`,
+ * and the blocks `initialize` and `follow`, which determine how the cluster gets its first data.
+ */
 import { t } from "elysia";
 import type { ProblemDocument } from "../http/problem.ts";
 import { ApiProblem } from "../http/problem.ts";
@@ -37,11 +40,11 @@ const SiteSchema = t.Object(
   closed,
 );
 
-/** What a file may say of one site. */
+/** The schema and the validator for the part of a spec file that applies to one site. */
 export interface SpecForm {
-  /** JSON Schema. */
+  /** The schema, as JSON Schema. */
   readonly schema: object;
-  /** Never repeats a value. */
+  /** Returns the schema violations in a site's settings. The messages never quote a value. */
   flawsIn(site: object): NonNullable<ProblemDocument["errors"]>;
 }
 

@@ -1,6 +1,7 @@
 /**
- * How large a spec that is sent may be. All of it is either in the present spec or a change, and what a caller may change is limited. So
- * a far larger one is refused by its size, before it costs anything.
+ * Limits the size of a spec in a request. Everything in such a spec is either part of the present spec or a
+ * change, and the amount that a caller may change is limited. So a far larger spec is refused by its size,
+ * before any work is spent on it.
  */
 import { countEntries } from "../../base/nesting.ts";
 import { isSecretParameter } from "../../cluster/spec/secrets.ts";
@@ -12,10 +13,16 @@ import type { ApiPorts } from "../http/ports.ts";
 import { describeSpec } from "./spec-body.ts";
 import { SPEC_BYTES_MAX } from "./spec-size.ts";
 
-/** The present spec can be spelled longer than it is shown: with defaults, with verifiers in place of masks, and indented. */
+/**
+ * How many times larger than in the API's answer the present spec may be in a request. A request may spell
+ * out defaults, have verifiers in place of masks, and be indented.
+ */
 const SPELLING = { bytes: 10, entries: 4 } as const;
 
-/** Measuring takes as long as showing the spec, and a refused request must not cost that each time. */
+/**
+ * Caches the allowance for each spec. Measuring takes as long as describing the spec, and a refused request
+ * must not cost that time again and again.
+ */
 const rooms = new WeakMap<ClusterSpec, BodyLimits>();
 
 export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
@@ -33,6 +40,7 @@ export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
   };
 }
 
+/** Returns how many bytes and entries a request may use to repeat the present spec. */
 function roomForPresent(state: ClusterState): BodyLimits {
   const known = rooms.get(state.spec);
   if (known !== undefined) return known;

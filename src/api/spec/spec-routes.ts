@@ -41,7 +41,10 @@ const sectionsByScope = SECTION_SCOPES.map((scope) => {
   return `\`${scope}\` for ${keys.join(", ")}`;
 });
 
-/** Versions of the settings: who changed what and why, and rollback (`roadmap/0010-spec-history.md`). */
+/**
+ * The endpoints that show and apply the spec, list who changed what and why, and roll back
+ * (`roadmap/0010-spec-history.md`).
+ */
 export const specRoutes = [
   read("GET /v1/spec", {
     scope: "viewer",
@@ -84,7 +87,8 @@ export const specRoutes = [
       const hasPasswords = asked.query.passwords === "true";
       const hashed = hasPasswords ? await withVerifiers(asked, asked.body) : asked.body;
       const { body, notices: skipped } = skipMirrored({ ...asked, hasPasswords }, hashed);
-      // The other sections are checked against the tags that come with them.
+      // The state that is passed on already has the sent tags, so that the other sections are checked against
+      // the new tags.
       const { tags, state, notices: ofNames } = readTags(asked.state, body.members);
       const call = { ...asked, state, snapshot: { ...asked.snapshot, state } };
       const { query } = call;
@@ -106,7 +110,8 @@ export const specRoutes = [
         ...changesBetween(describeTags(asked.state), describeTags(state), [members.key]),
         ...changesBetween(state.spec, after),
       ];
-      // The list ends up in the log of whatever applies the file, so it is the same for every caller.
+      // The list of changes ends up in the log of whichever tool applies the file, so it is masked in the
+      // same way for every caller, even for `admin`.
       const changes = describeChanges(state, differences, hiddenIn({ fromFiles: files.all }));
       const told = [...skipped, ...ofNames, ...notices, ...untried, ...files.notices];
       return { change, result: { changes, notices: told, tried } };
@@ -195,7 +200,8 @@ export const specRoutes = [
       const { generation } = call.params;
       const earlier = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
       const { target, notices: ofDrops } = withoutPastDrops(earlier, call.state.spec);
-      // Settings of an earlier version were accepted then, so unknown names are no typing errors.
+      // The parameters of an earlier version were accepted at that time, so an unknown name is not a typing
+      // error.
       const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
       return { change, reason: `rollback to spec version ${generation}`, result: [...ofDrops, ...notices] };
     },
@@ -210,7 +216,10 @@ export const specRoutes = [
   }),
 ];
 
-/** @throws {ApiProblem} 500 if the checksums do not match. */
+/**
+ * Returns all stored versions, oldest first, after verifying their hash chain.
+ * @throws {ApiProblem} 500 if the checksums do not match.
+ */
 function requireChain(state: ClusterState): readonly SpecVersion[] {
   const versions = versionsOf(state);
   if (versions.ok) return versions.value;
@@ -221,13 +230,14 @@ function requireChain(state: ClusterState): readonly SpecVersion[] {
   });
 }
 
-/** Which members have applied the present version. */
+/** Describes for each member whether it has applied the present version of the spec. */
 function describeInForce(snapshot: ClusterSnapshot): SpecDocument["members"] {
   const { generation, specHistory } = snapshot.state;
   const checksum = specHistory?.at(-1)?.checksum ?? null;
   return snapshot.state.members.map(({ id, name }) => {
     const applied = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.spec;
-    // A member with a newer version than this one has applied the present version, too.
+    // A member that reports a newer version than the answering member knows has applied the present version,
+    // too.
     if (applied === undefined) return { name, state: "unknown" as const, generation: null };
     if (applied.generation < generation)
       return { name, state: "behind" as const, generation: applied.generation };
@@ -240,7 +250,10 @@ function describeInForce(snapshot: ClusterSnapshot): SpecDocument["members"] {
   });
 }
 
-/** @throws {ApiProblem} 404 if the version is not stored, 500 if the checksums do not match. */
+/**
+ * Returns the spec of a stored version.
+ * @throws {ApiProblem} 404 if the version is not stored, 500 if the checksums do not match.
+ */
 function requireVersion(state: ClusterState, generation: number): ClusterSpec {
   const spec = specAt(state, generation);
   if (spec.ok) return spec.value;

@@ -1,4 +1,4 @@
-/** Checks a change of the spec, section by section, and makes one atomic change of it. */
+/** Validates a change of the spec section by section, and turns it into one atomic Raft command. */
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { TagChange } from "../../cluster/member.ts";
@@ -15,7 +15,7 @@ import { SECTION_SCOPES, type Section, type SectionValues, type SpecCall, withSe
 import { SECTIONS } from "./spec-body.ts";
 
 interface Validated {
-  /** Null: nothing differs. */
+  /** The change to propose. Null if the target does not differ from the present spec. */
   readonly change: Change | null;
   /** The spec after the change. */
   readonly after: ClusterSpec;
@@ -24,9 +24,10 @@ interface Validated {
 }
 
 /**
- * Checks whether the caller may apply this spec, and makes the change. Only differences are checked. Changes nothing.
- *
- * @param tags change in the same step. The state of `call` has them already.
+ * Checks that the caller may apply the target spec and that it is valid, and builds the change to propose.
+ * Only the sections that differ are checked. This function proposes nothing itself.
+ * @param tags the changes of members' tags that are part of the same command. The state in `call` already
+ * includes them.
  * @throws {ApiProblem} 403, and the errors of each section's checks.
  */
 export async function validateSpec(
@@ -49,7 +50,7 @@ export async function validateSpec(
     notices.push(...(found.notices ?? []));
     tried.push(...(found.tried ?? []));
   }
-  // There may be thousands of roles, so the command has only the declarations that differ.
+  // There may be thousands of roles, so the command carries only the declarations that differ.
   const declares = declaredChanges(present.declared, target.declared);
   const change = changeTo(call, withSections(spec, { declared: present.declared }), declares, tags);
   const declared =
@@ -57,7 +58,10 @@ export async function validateSpec(
   return { change, after: withSections(spec, { declared }), notices, tried };
 }
 
-/** The change of a section's own route, with the checks of a whole spec. It makes a version even if nothing differs. Its result is the notices. */
+/**
+ * Prepares the change for a section's own route, with the same checks as for a whole spec. It returns a
+ * change even if nothing differs, which increases the generation. The route's result is the list of notices.
+ */
 export async function changeSections(call: SpecCall, values: SectionValues): Promise<Prepared<string[]>> {
   const { state } = call;
   const { change, notices } = await validateSpec(call, withSections(state.spec, values));
@@ -83,7 +87,7 @@ function changeTo(
   };
 }
 
-/** @throws {ApiProblem} 403 */
+/** Requires that the caller has the scope of each of these sections. @throws {ApiProblem} 403 */
 function requireScopes(
   caller: Caller,
   sections: readonly { readonly key: string; readonly scope: Section["scope"] }[],

@@ -1,4 +1,6 @@
-/** Schemas of the cluster as a whole, its initialization and its switchovers. */
+/**
+ * The API's schemas for the status of the whole cluster, and for requests to initialize it or to switch over.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
@@ -158,7 +160,8 @@ export type ClusterDocument = Static<typeof ClusterSchema>;
 export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024] as const;
 
 /**
- * A quarter of PostgreSQL's default. A failover copies one WAL file and sends it again. Renaming four times as many spare ones costs less,
+ * The default WAL segment size is a quarter of PostgreSQL's, because a failover copies one segment and sends
+ * it to the standbys again. That saves more time than it costs to rename four times as many spare segments,
  * even with 8 GB of them (`docs/benchmarks.md`).
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;

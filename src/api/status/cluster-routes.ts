@@ -1,10 +1,13 @@
+/** The route `GET /v1/cluster`, with a short-lived cache for its document. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ClusterDocument, ClusterSchema } from "./cluster-documents.ts";
 import { describeCluster } from "./describe-cluster.ts";
 
-/** The ages in a shared document are too low by less than this. */
+/**
+ * How long a cluster document is reused. The ages in a reused document are too low by less than this time.
+ */
 export const SHARED_MS = 20;
 
 interface Built {
@@ -28,10 +31,14 @@ export const clusterRoutes = [
   }),
 ];
 
-// Two thirds of a read of the cluster go into its document, most of that into the search for some seventy warnings. Reads that follow
-// each other closely share one document while only time has passed, so a flood of them takes little from the member's own work.
+// Building the document is two thirds of the cost of reading the cluster, mostly because some seventy
+// warnings are checked. So requests that closely follow each other share one document as long as nothing but
+// the time has changed, and a flood of requests hardly slows the member's own work.
 
-/** As `describeCluster` with `local` consistency. Each source is replaced when it changes, never modified. */
+/**
+ * Returns what `describeCluster` returns with `local` consistency, from the cache if possible. Comparing the
+ * inputs by identity is enough, because an input that changes is replaced, never modified.
+ */
 export function recentCluster(snapshot: ClusterSnapshot, ports: ApiPorts): ClusterDocument {
   const { nowMs, nowWallMs: _wall, observations, ...others } = snapshot;
   const sources: unknown[] = Object.values(others);

@@ -7,9 +7,15 @@ import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-sn
 import { stateOf } from "../members/describe-member.ts";
 import { describeScheduled } from "./describe-cluster.ts";
 
-/** `/patroni`, `/cluster` and `/history`, with Patroni's field names, for existing monitoring. */
+/**
+ * Builds the documents of `/patroni`, `/cluster`, `/config` and `/history` with Patroni's field names, so
+ * that monitoring that was written for Patroni keeps working.
+ */
 
-/** Monitoring programs choose by this version how they read the other fields. */
+/**
+ * The Patroni version that guacamole reports. Monitoring programs use it to decide how to read the other
+ * fields.
+ */
 export const PATRONI_VERSION = "4.1.0";
 
 export function describeForMonitoring(
@@ -41,7 +47,8 @@ export function describeForMonitoring(
     ...(running === undefined ? {} : { server_version: versionNumber(running) }),
     ...((status.pendingRestart ?? []).length === 0 ? {} : { pending_restart: true }),
     ...((snapshot.state.pauses ?? []).length === 0 ? {} : { pause: true }),
-    // Without a leader the field is absent. In the metrics that is 0, which alerts compare with the time.
+    // Without a Raft leader `dcs_last_seen` is omitted. The metrics show that as 0, which fires alerts that
+    // compare the value with the current time.
     ...(snapshot.raft.leaderId === null ? {} : { dcs_last_seen: Math.floor(wallMs / 1_000) }),
     ...products,
   };
@@ -73,19 +80,23 @@ export function describeForMonitoring(
   return common;
 }
 
-/** As `server_version_num` has it: `15.20` is 150020, and `19rc1` is 190000. */
+/**
+ * Converts a version to the format of `server_version_num`: `15.20` becomes 150020, and `19rc1` becomes
+ * 190000.
+ */
 function versionNumber(version: string): number {
   return Number.parseInt(version, 10) * 10_000 + Number.parseInt(version.split(".")[1] ?? "0", 10);
 }
 
-/** As PostgreSQL writes it in UTC: with a blank, and the zone as a number. */
+/** Formats a time as PostgreSQL does in UTC: with a space between date and time, and a numeric offset. */
 function compatibleTime(ms: number): string {
   return new Date(ms).toISOString().replace("T", " ").replace("Z", "+00:00");
 }
 
 /**
- * Without settings: whoever asks needs no token. Programs compare this document with the one before, to tell that somebody changed the
- * configuration.
+ * Builds `/config`. It contains no settings, because the request needs no token. Monitoring programs only
+ * compare it with the previous answer to detect a configuration change, and the spec's generation is enough
+ * for that.
  */
 export function describeConfigForMonitoring(snapshot: ClusterSnapshot | null): Record<string, unknown> {
   return snapshot === null ? {} : { generation: snapshot.state.generation };
@@ -104,7 +115,10 @@ export function describeClusterForMonitoring(snapshot: ClusterSnapshot | null): 
   };
 }
 
-/** In Patroni's form: the zone as a number, and no fraction of a second unless there is one. */
+/**
+ * Describes the scheduled switchover with Patroni's time format: a numeric offset, and fractional seconds
+ * only if they are not zero.
+ */
 function compatibleSchedule(state: ClusterState): Record<string, unknown> {
   const scheduled = describeScheduled(state);
   if (scheduled === null) return {};
@@ -145,7 +159,7 @@ function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<str
   };
 }
 
-/** Whether commits may wait for this member. */
+/** Checks whether the member is one of the synchronous standbys, for which commits may wait. */
 function isInCohort({ state }: ClusterSnapshot, memberId: MemberId): boolean {
   return state.reign?.cohort.standbyIds.includes(memberId) ?? false;
 }
@@ -163,7 +177,10 @@ function compatibleTags(member: Member | undefined): Record<string, unknown> {
   };
 }
 
-/** Each earlier timeline with its last position, and with its epoch if that is known. */
+/**
+ * Builds `/history`: each earlier timeline with the LSN at which it ended, and with its epoch if that is
+ * known.
+ */
 export function describeHistoryForMonitoring(
   snapshot: ClusterSnapshot | null,
 ): readonly (readonly [number, number, string])[] {

@@ -2,7 +2,7 @@ import { hasChecksums } from "../../cluster/status/checksums.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
-/** One warning for a cluster of which only some members have data checksums. */
+/** Returns a warning if some members have data checksums and others do not. */
 export function describeMixedChecksums(snapshot: ClusterSnapshot): Warning[] {
   const [having, lacking] = [true, false].map((has) =>
     snapshot.state.members

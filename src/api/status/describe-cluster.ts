@@ -1,4 +1,4 @@
-/** The document of `GET /v1/cluster`. */
+/** Builds the document of `GET /v1/cluster`. */
 
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
@@ -108,13 +108,16 @@ export function describeCluster(
   };
 }
 
-/** Without a leader, `isConnected` is of this member's own connections. */
+/**
+ * Checks whether this member has no Raft leader and cannot reach a majority of the voters. Without a leader,
+ * `isConnected` reflects this member's own connections.
+ */
 function isCutOff({ raft, selfId, observations }: ClusterSnapshot): boolean {
   const isUnheard = (id: MemberId) => id !== selfId && observations.get(id)?.isConnected !== true;
   return raft.leaderId === null && 2 * raft.voterIds.filter(isUnheard).length > raft.voterIds.length;
 }
 
-/** Null: no switchover is scheduled. */
+/** Describes the scheduled switchover. Returns null if none is scheduled. */
 export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocument | null {
   const scheduled = state.scheduledSwitchover;
   if (scheduled == null) return null;
@@ -129,10 +132,13 @@ export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocum
   };
 }
 
-/** An ordinary failover is over by then: whoever followed advice meanwhile would only be in its way. `heldMs` counts no further. */
+/**
+ * How long a hold must last before a remedy is shown. An ordinary failover is over by then, and an operator
+ * who acted earlier would only disturb it. The leader's `heldMs` stops counting at this value.
+ */
 const ADVICE_AFTER_MS = 5_000;
 
-/** What the leader reports, and what a person can do about it. */
+/** Describes the decision that the leader reports, and what an operator can do about it. */
 function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"] {
   const { leaderId } = snapshot.raft;
   const leading = leadingOf(snapshot);
@@ -142,7 +148,10 @@ function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }
 
-/** The way out of the leader's hold, by the same explanation that `guacamole failover --accept-loss` asks for. */
+/**
+ * Returns the remedy for the leader's current hold, or null if there is none. Whether it suggests accepting
+ * data loss depends on the same explanation that `guacamole failover --accept-loss` requests.
+ */
 export function presentWayOut(snapshot: ClusterSnapshot, reason: string): string | null {
   if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
   const hasWayOut = isReason(reason) && wayOutOf(reason, true) !== null;

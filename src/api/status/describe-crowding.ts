@@ -1,10 +1,13 @@
-/** Warnings of what others hold that members need: locks on catalogs, WAL senders and connections. */
+/**
+ * Warnings that other clients hold resources that the members need: locks on catalogs, WAL senders and
+ * connections.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
-/** Only of the primary: its standbys replay the same locks. */
+/** Checks only the primary, because its standbys replay the same locks. */
 export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
   const id = snapshot.state.reign?.primaryId;
   if (id === undefined || isUnreachable(snapshot, id)) return [];
@@ -42,7 +45,11 @@ export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
   return warnings;
 }
 
-/** Who has a server's connections, and how to get some back. Only the primary has counted them. */
+/**
+ * Returns a hint on who uses a server's connections, and how to free some. Only the primary counts the
+ * poolers' connections.
+ * @param limit is the name of the limit that the hint suggests raising.
+ */
 export function adviseOnSessions(snapshot: ClusterSnapshot, id: MemberId, limit: string): string {
   const { pooled = 0, allowed = 0 } = statusOf(snapshot, id)?.crowding?.connections ?? {};
   if (2 * pooled > allowed)

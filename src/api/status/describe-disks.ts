@@ -20,7 +20,7 @@ const PLACES: Readonly<Record<DiskPlace, string>> = {
   backups: "backups",
 };
 
-/** What happens when the disk is full. */
+/** What happens when a disk is full, for each kind of content that it holds. */
 const HARMS: Readonly<Record<DiskPlace, string>> = {
   data: "PostgreSQL cannot write there",
   wal: "PostgreSQL cannot write there",
@@ -43,7 +43,7 @@ const TAKERS: Readonly<Record<RoomTaker, string>> = {
 };
 
 const TAKERS_TOLD = 4;
-/** Of what is used. Less is not worth a word. */
+/** The share of a disk's used space below which a consumer is not mentioned. */
 const SHARE_TOLD = 1 / 50;
 
 export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
@@ -54,7 +54,10 @@ export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** The members that do not answer, and whose own disk had little room at their last report. */
+/**
+ * Returns the unreachable members whose last status showed that the disk with guacamole's own files was full,
+ * or almost full.
+ */
 export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
   return snapshot.state.members
     .filter(({ id }) => isUnreachable(snapshot, id))
@@ -62,13 +65,17 @@ export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
     .map(({ name }) => name);
 }
 
-/** Whether a disk that PostgreSQL needs to start is full, by the member's report. */
+/** Checks whether the member reports a full disk that PostgreSQL needs in order to start. */
 export function lacksRoomToStart({ lowDisks = [] }: MemberStatus): boolean {
   const isNeeded = (place: DiskPlace) => place !== "member" && place !== "backups";
   return lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded));
 }
 
-/** A member of an earlier release frees its reserve on a full disk, which shows as room for a while. */
+/**
+ * Checks whether this is the disk of the member's own files, and it is full. A few free megabytes count as
+ * full, because a member of an earlier release deletes its reserve on a full disk, which shows as free space
+ * for a while.
+ */
 function isOwnUsedUp(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);
 }
@@ -99,7 +106,10 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast:
   };
 }
 
-/** A newer release may report places that this one has no words for. */
+/**
+ * Joins the distinct texts for a disk's kinds of content. Unknown kinds, which a newer release may report,
+ * are skipped.
+ */
 function listed(places: readonly DiskPlace[], words: typeof PLACES, separator: string): string {
   return [...new Set(places.flatMap((place) => words[place] ?? []))].join(separator);
 }
@@ -148,5 +158,8 @@ function whyWalIsKept({ archiveFailure, idleSlots = [], slots, keptWal }: Member
     : "max_wal_size, wal_keep_size and replication slots ('guacamole slot list') determine how much is kept";
 }
 
-/** A slot in use is always a little behind. */
+/**
+ * A slot that retains less WAL than this is not mentioned, because even an active slot is always a little
+ * behind.
+ */
 const SLOT_BYTES_TOLD = 16 * 2 ** 20;

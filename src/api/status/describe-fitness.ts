@@ -1,4 +1,7 @@
-/** Warnings of servers that refuse sessions or have damaged pages, and of databases that cannot be used on some host. */
+/**
+ * Warnings about servers that refuse sessions or have damaged pages, and about databases that cannot be used
+ * on some host.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { openDamageOf, wordDamage } from "../../cluster/member.ts";
 import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
@@ -33,13 +36,19 @@ const HINTS: Readonly<
 
 const FREE_SPACE = "A disk of that host is full: free space on it.";
 
-/** A new session may have to write a file, and PostgreSQL reports that failure like a damaged one. */
+/**
+ * Checks whether the member has a full disk. That may be the real cause of a failed login: a new session may
+ * have to write a file, and PostgreSQL reports a failed write like a damaged file.
+ */
 function lacksRoom(snapshot: ClusterSnapshot, id: MemberId): boolean {
   const status = statusOf(snapshot, id);
   return status !== null && lacksRoomToStart(status);
 }
 
-/** A server that ends, as in a restart, refuses sessions for a moment. */
+/**
+ * How long sessions must be refused before there is a warning. A server that shuts down, for example in a
+ * restart, also refuses them for a moment.
+ */
 const TOLD_AFTER_MS = 1_000;
 
 export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
@@ -62,7 +71,10 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** The cluster state has the findings, so they are shown while the member is away, too. */
+/**
+ * Warns of damaged pages. The findings are stored in the cluster state, so they are shown even while the
+ * member is unreachable.
+ */
 export function describeDamage(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   return state.members.flatMap((member): Warning[] => {
@@ -84,7 +96,10 @@ export function describeDamage(snapshot: ClusterSnapshot): Warning[] {
 
 const TROUBLES_TOLD = 5;
 
-/** A trouble that several members have is shown once. */
+/**
+ * Warns of databases that cannot be used or have another collation version. A problem that several members
+ * report is shown once.
+ */
 export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const members = snapshot.state.members.filter(({ kind }) => kind === "data");

@@ -1,4 +1,7 @@
-/** Warnings of rows that VACUUM cannot remove or freeze, with whoever holds them. */
+/**
+ * Warnings that VACUUM cannot remove or freeze old rows. Each names the *holder*: the session, prepared
+ * transaction, slot or standby that holds back the xmin horizon.
+ */
 
 import { formatDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
@@ -14,16 +17,19 @@ import type { Warning } from "./warning.ts";
 
 /** A warning about replication slots on one member. */
 export interface SlotWarning extends Warning {
-  /** Those that it names for the WAL that they keep there. */
+  /** The slots that this warning names because they retain WAL, and the member that has them. */
   readonly keeping?: { readonly member: string; readonly slots: readonly string[] };
 }
 
-/** A holder, and the member on whose server it is. */
+/** A holder of the xmin horizon, with the name of the member on whose server it is. */
 interface Placed extends Holder {
   readonly member: string;
 }
 
-/** `vacuumdb` cannot connect to `template0`. */
+/**
+ * Returns the advice on running VACUUM. It mentions autovacuum because `vacuumdb` cannot connect to
+ * `template0`.
+ */
 function vacuumAdvice(wraparound: Wraparound): string {
   const what = stopsWrites(wraparound) ? "Writes resume" : "The warning ends";
   return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} once autovacuum has also frozen template0.`;
@@ -49,7 +55,11 @@ export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Adds a horizon that stands still to these warnings, unless one of them or that of a wraparound names its holder already. */
+/**
+ * Returns the warnings about slots, plus one about an xmin horizon that does not advance. If a slot warning
+ * already names the holder, that warning is extended instead. If the wraparound warning names a holder,
+ * nothing is added.
+ */
 export function withHeldHorizon(
   snapshot: ClusterSnapshot,
   ofSlots: readonly SlotWarning[],
@@ -74,7 +84,10 @@ export function withHeldHorizon(
   );
 }
 
-/** Follows the feedback of members to the server that has the cause. A standby's oldest holder is the cause only if it is as old. */
+/**
+ * Traces a holder through the members' `hot_standby_feedback` to the server on which the cause is. A
+ * standby's oldest holder is the cause only if it has the same xid as the feedback.
+ */
 function follow(
   snapshot: ClusterSnapshot,
   id: MemberId,
@@ -89,7 +102,10 @@ function follow(
     : { ...holder, member: memberName(snapshot.state, id) };
 }
 
-/** The member whose feedback this is. */
+/**
+ * Returns the member whose `hot_standby_feedback` the holder represents. Undefined if the holder is neither a
+ * member's slot nor a member's replication connection.
+ */
 function memberBehind(state: ClusterState, { kind, name }: Holder): Member | undefined {
   return state.members.find(({ id }) =>
     kind === "slot"
@@ -98,7 +114,7 @@ function memberBehind(state: ClusterState, { kind, name }: Holder): Member | und
   );
 }
 
-/** `cause` is a clause, `remedy` a sentence. */
+/** Describes a holder of the xmin horizon. In the result, `cause` is a clause and `remedy` is a sentence. */
 function describeHolder(
   state: ClusterState,
   holder: Placed,

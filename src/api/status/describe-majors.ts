@@ -2,7 +2,10 @@ import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
-/** One warning for each major version of PostgreSQL that members have, and that this release was never tested with. */
+/**
+ * Returns one warning for each major version of PostgreSQL that a member has and that this release was not
+ * tested with.
+ */
 export function describeUntestedMajors(snapshot: ClusterSnapshot): Warning[] {
   const byMajor = Map.groupBy(snapshot.state.members, ({ id }) => statusOf(snapshot, id)?.postgresMajor);
   return [...byMajor].flatMap(([major, members]) => {

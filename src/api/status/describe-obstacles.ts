@@ -1,4 +1,8 @@
-/** Warnings of what members have found in the way of applications (`cluster/status/obstacles.ts`). */
+/**
+ * Warnings and remedies for problems outside guacamole that members have found: host names that do not
+ * resolve, a primary that standbys cannot connect to, and an approaching wraparound
+ * (`cluster/status/obstacles.ts`).
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
@@ -18,7 +22,7 @@ export function describeObstacles(snapshot: ClusterSnapshot): Warning[] {
   return [...describeNames(snapshot), ...describeUpstreams(snapshot), ...describeWraparound(snapshot)];
 }
 
-/** Of the members whose reports are present. */
+/** Returns the obstacles that each reachable member reports. */
 function foundBy(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly member: string })[] {
   return snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id))
@@ -43,12 +47,15 @@ function describeNames(snapshot: ClusterSnapshot): Warning[] {
   return [{ code: "name-unresolved", reporters, text, hint: NAMES_HINT }];
 }
 
-/** Whether the host of this `host:port` does not resolve, and has no remembered address either. */
+/** Checks whether the host in `address` (`host:port`) does not resolve, and has no cached address either. */
 function lacksAddress(names: readonly UnresolvedName[], address: string): boolean {
   return names.some(({ host, isRemembered }) => isRemembered !== true && address.startsWith(`${host}:`));
 }
 
-/** The primary, or the head of a site that follows. Null: it does not run. */
+/**
+ * Returns the member from which the standbys stream: the primary, or the standby leader in a standby cluster.
+ * Null if its PostgreSQL is not seen running.
+ */
 function runningFeederId(snapshot: ClusterSnapshot): MemberId | null {
   const { reign, following } = snapshot.state;
   if (following == null) return reign === null || seenPrimary(snapshot) === null ? null : reign.primaryId;
@@ -58,7 +65,10 @@ function runningFeederId(snapshot: ClusterSnapshot): MemberId | null {
     : null;
 }
 
-/** A server that does not run refuses everybody, and that is said elsewhere. */
+/**
+ * Warns of standbys that cannot connect to the primary or standby leader. There is no warning while that
+ * server is down, because then it refuses everybody, which is reported elsewhere.
+ */
 function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
   const feederId = runningFeederId(snapshot);
   if (feederId === null) return [];
@@ -84,9 +94,10 @@ function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
 const WAITS_FOR_STANDBYS: readonly string[] = ["quorum-lost", "commits-stalled", "cohort-settling"];
 
 /**
- * The way out of a hold of the leader that waits for members, if it is known what keeps them.
+ * Returns a more specific remedy for a hold in which the leader waits for members, if it is known what delays
+ * them.
  *
- * @param usual the way out by the reason alone.
+ * @param usual is the general remedy for `reason`, which is returned otherwise.
  */
 export function wayPastObstacles(
   snapshot: ClusterSnapshot,
@@ -99,7 +110,10 @@ export function wayPastObstacles(
   return way ?? wayToRoom(snapshot, usual) ?? wayThroughRecovery(snapshot, usual);
 }
 
-/** The usual way out stays, for a disk that cannot get room soon. */
+/**
+ * Returns the remedy for members with a full disk, or null if there are none. The general remedy is appended,
+ * in case space cannot be freed soon.
+ */
 function wayToRoom(snapshot: ClusterSnapshot, usual: string | null): string | null {
   const names = snapshot.state.members
     .filter(({ id, kind }) => {
@@ -123,7 +137,10 @@ function wayToPrimary(snapshot: ClusterSnapshot): string | null {
     : `Let the standbys connect to ${primary.name}: the warning says why they cannot.`;
 }
 
-/** The usual way out stays, for an operator who cannot wait. */
+/**
+ * Advises waiting if members are replaying WAL after a start. The general remedy is appended, for an operator
+ * who cannot wait.
+ */
 function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): string | null {
   const names = snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id) && isRecovering(statusOf(snapshot, id)))
@@ -132,7 +149,10 @@ function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): st
   return `Wait: PostgreSQL on ${names.join(", ")} is starting and replays its WAL. After a crash that can take long, and a restart only delays it. Otherwise: ${usual}`;
 }
 
-/** Not a server that ends at each start or has run out of WAL, nor a replay that is delayed or held up: waiting does not end that. */
+/**
+ * Checks whether the server is in a recovery that will finish by itself. That excludes a server that exits at
+ * each start or has run out of WAL, and a replay that is delayed, paused or blocked.
+ */
 function isRecovering(status: MemberStatus | null): boolean {
   if (status === null || status.work !== null || status.startProblem !== undefined) return false;
   const { postgres } = status;
@@ -141,7 +161,10 @@ function isRecovering(status: MemberStatus | null): boolean {
   return isReplayingOwnWal === true && late === undefined && isPaused !== true && isHeldUp !== true;
 }
 
-/** What to say first about a lost majority. Empty: this member resolves all names. */
+/**
+ * Returns the advice on DNS with which the hint for a lost majority starts. Empty if this member resolves all
+ * host names.
+ */
 export function namesBeforeMajority({ selfStatus }: ClusterSnapshot): string {
   return selfStatus?.obstacles?.names === undefined
     ? ""

@@ -1,4 +1,7 @@
-/** `default_transaction_read_only` makes a server refuse its clients' writes while every check says that it is writable. */
+/**
+ * Warnings and advice about `default_transaction_read_only`. That setting makes a server refuse its clients'
+ * writes, although every health check reports the server as writable.
+ */
 
 import type { Member } from "../../cluster/member.ts";
 import { isOn } from "../../cluster/parameters/check-parameters.ts";
@@ -11,6 +14,7 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 import type { Warning } from "./warning.ts";
 
 type Told = ClusterDocument["advice"];
+/** A setting of a role, a database or both that turns `default_transaction_read_only` on. */
 type Override = ReadOnlyDefaults["overrides"][number];
 
 const UNLESS = "unless a session turns that off";
@@ -26,7 +30,7 @@ export function describeReadOnly(snapshot: ClusterSnapshot): Warning[] {
   ].map((warning) => ({ code: "read-only-by-default", ...warning }));
 }
 
-/** What is often read-only on purpose. */
+/** Returns advice, instead of a warning, for roles and databases that are probably read-only on purpose. */
 export function adviceOnReadOnly(snapshot: ClusterSnapshot): Told {
   const meant = overridesOf(snapshot).filter((each) => mayBeMeant(snapshot, each));
   if (meant.length === 0) return [];
@@ -54,9 +58,10 @@ function describeServer(snapshot: ClusterSnapshot, { id, name }: Member): Told {
   if (source === "base-file")
     return told(file || "PostgreSQL's environment", `Remove it there, and then run ${reload}.`);
   const desired = desiredParameters(spec.postgres?.parameters ?? {}, id, "primary").get(READ_ONLY);
-  // Otherwise it is for standbys only, or the primary is cut off, which its reason says.
+  // If the spec does not turn the setting on for a primary, then it is on for standbys only, or because the
+  // primary is cut off, which the member's `reason` already shows.
   if (desired === undefined || !isOn(desired.value)) return [];
-  // What holds for every member is told once.
+  // A setting that is not specific to this member is reported once, for the primary.
   if (!isPrimary && desired.from !== "member") return [];
   const layer = { cluster: "", role: " --role primary", member: ` --member ${name}` }[desired.from];
   return told("The configuration", `'guacamole config reset ${READ_ONLY}${layer}' ends that.`);
@@ -67,7 +72,10 @@ function overridesOf(snapshot: ClusterSnapshot): readonly Override[] {
   return reign === null ? [] : (statusOf(snapshot, reign.primaryId)?.readOnly?.overrides ?? []);
 }
 
-/** A role that only reads is usual. A whole database that does is taken for meant if it is declared so. */
+/**
+ * Checks whether an override is probably intended. A read-only role is common. A read-only database counts as
+ * intended only if the spec declares it so.
+ */
 function mayBeMeant({ state }: ClusterSnapshot, { role, database }: Override): boolean {
   if (role !== null) return true;
   const declared = Object.entries(state.spec.declared?.databases ?? {}).find(([name]) => name === database);

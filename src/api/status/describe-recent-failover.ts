@@ -1,4 +1,7 @@
-/** The last failover in a few sentences, for whoever opens `status` or the console on the day after it. */
+/**
+ * Summarizes the last failover in a few sentences, for an operator who opens `status` or the console within a
+ * day of it.
+ */
 import { renderDuration } from "../../base/duration.ts";
 import { pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
@@ -8,7 +11,10 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 
 const RECENT_MS = 24 * 3_600_000;
 
-/** Switchovers, restores and major upgrades have records too, but they surprise nobody. */
+/**
+ * Checks whether a record is that of an automatic or manual failover. Switchovers, restores and major
+ * upgrades have such records too, but they are planned and surprise nobody.
+ */
 export const isFailover = ({ kind, reason }: FailoverRecord) =>
   kind === "automatic" || reason === "operator" || reason === "loss-accepted";
 

@@ -1,4 +1,7 @@
-/** The warnings about the service as a whole: no writes, no failover, and members that do not respond. */
+/**
+ * Warnings about the service as a whole: the cluster accepts no writes, could not fail over, or has members
+ * that do not respond.
+ */
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -7,9 +10,11 @@ import { failoverReadiness } from "../../decision/failover/failover-readiness.ts
 import type { Warning } from "./warning.ts";
 
 /**
- * A cluster that is still being set up has neither writes nor a failover, which needs no warning.
+ * Warns if the cluster accepts no writes or could not fail over. Both are normal, and give no warning, while
+ * the cluster is still being initialized.
  *
- * @param isQuorumLost the warning `majority-lost` stands, and says already that there is no failover.
+ * @param isQuorumLost is true if the warning `majority-lost` is shown, which already says that no failover is
+ * possible.
  */
 export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean): Warning[] {
   const { state, selfId } = snapshot;
@@ -26,7 +31,8 @@ export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean
       text: `The cluster accepts no writes${isQuorumLost ? `, as far as ${memberName(state, selfId)} can tell` : ""}: ${writes.reason}.`,
       hint: "'guacamole explain' shows what the cluster is waiting for, and what you can do.",
     });
-  // The pause of a major upgrade has stopped the standbys on purpose, and the warning above says so.
+  // While a major upgrade pauses writes, the standbys are stopped on purpose, and the warning `not-writable`
+  // already explains that.
   if (failover?.isPossible === false && (writes.isWritable || !isPausedForUpgrade(state))) {
     const down = unreachableNames(snapshot).join(", ");
     found.push({
@@ -48,7 +54,10 @@ export function describeUnreachable(snapshot: ClusterSnapshot): Warning[] {
   }));
 }
 
-/** A host that an operator took out of service has a warning of its own. */
+/**
+ * Returns the names of the other members that do not respond. Hosts in maintenance mode are left out, because
+ * they have a separate warning.
+ */
 function unreachableNames(snapshot: ClusterSnapshot): readonly string[] {
   return snapshot.state.members
     .filter(({ id, stopped }) => id !== snapshot.selfId && stopped?.isHostAway !== true)

@@ -1,26 +1,33 @@
+/** The HTML page that a browser gets at the root of a member's API. */
 import type { Verdict } from "../../cluster/status/health.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { page } from "../http/page.ts";
 import { describeMember } from "../members/describe-member.ts";
 
-/** Browsers ask for HTML. Load balancers send no `accept`, and curl accepts anything. */
+/**
+ * Checks whether a request comes from a browser. Browsers ask for HTML, whereas load balancers send no
+ * `accept` header and curl accepts anything.
+ */
 export function wantsPage(request: Request): boolean {
   return (request.headers.get("accept") ?? "").includes("text/html");
 }
 
 interface Told {
   readonly member: string;
-  /** Null: the member belongs to no cluster yet. */
+  /** Null if the member belongs to no cluster yet. */
   readonly snapshot: ClusterSnapshot | null;
   readonly verdict: Verdict;
-  /** The same status that programs get, for monitoring that looks like a browser. */
+  /**
+   * The HTTP status code. It is the same that other clients get, because some monitoring programs look like a
+   * browser.
+   */
   readonly status: number;
 }
 
 /** How often the page reloads. */
 const REFRESH_SECONDS = 5;
 
-/** The page at a member's address: the state of the cluster, and links. */
+/** Renders the page at a member's address, with the state of the cluster and some links. */
 export function frontPage({ member, snapshot, verdict, status }: Told): Response {
   const name = Bun.escapeHTML(member);
   const whose = snapshot === null ? "" : ` of the cluster <b>${Bun.escapeHTML(snapshot.state.name)}</b>`;
@@ -54,7 +61,10 @@ ${snapshot === null ? "" : membersTable(snapshot)}<dl>
   return page(html, "text/html; charset=utf-8", status);
 }
 
-/** Only what `/cluster` shows without a token, too. */
+/**
+ * Renders the table of members. The page needs no token, so the table must show only what `/cluster` also
+ * shows without one.
+ */
 function membersTable(snapshot: ClusterSnapshot): string {
   const rows = snapshot.state.members.map((each) => {
     const { name, role, state, lagBytes, postgresAddress } = describeMember(snapshot, each);

@@ -20,8 +20,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
 /**
- * The input of all health checks. It keeps the last primary's WAL position, because standbys are compared with it
- * while there is no primary.
+ * Gathers the input of all health checks. It remembers the last primary's WAL position, because the standbys'
+ * lag is measured against that position while there is no primary.
  */
 export class HealthObserver {
   readonly #ports: ApiPorts;
@@ -32,7 +32,10 @@ export class HealthObserver {
     this.#ports = ports;
   }
 
-  /** Null before this member formed or joined. */
+  /**
+   * Returns the current input of the health checks. Null if this member has not formed or joined a cluster
+   * yet.
+   */
   view(): HealthView | null {
     const snapshot = tryReadSnapshot(this.#ports);
     if (snapshot === null) return null;
@@ -68,7 +71,13 @@ export class HealthObserver {
   }
 }
 
-/** A health check names no database. So a standby that lets nobody into one keeps the readers of the others, unless another standby serves all. */
+/**
+ * Checks whether this standby should fail its health checks because it turns readers away, for example from a
+ * database that refuses logins.
+ *
+ * A health check names no database, so failing it also turns away the readers of the other databases. The
+ * standby therefore fails it only if another standby can serve all of them.
+ */
 function leavesReadersToOthers(snapshot: ClusterSnapshot, self: MemberStatus | null): boolean {
   if (!turnsReadersAway(snapshot, self)) return false;
   return snapshot.state.members.some(({ id, tags }) => {

@@ -1,4 +1,7 @@
-/** The schema of what each host says about itself. */
+/**
+ * The API's schemas for what each host reports about itself: its disks, its connections to other members, and
+ * the usage of its PostgreSQL.
+ */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";

@@ -1,3 +1,6 @@
+/**
+ * Routes that ask every host for its disks, its connections to other members, or the usage of its PostgreSQL.
+ */
 import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
 import { isOpen } from "../../cluster/observation.ts";
@@ -33,7 +36,10 @@ export function hostRoutes() {
   ];
 }
 
-/** However many ask, the hosts are called once in `roundMs`. That is the call's deadline, so rounds do not pile up behind a frozen host. */
+/**
+ * Creates a cache that calls the hosts at most once in `roundMs`, however many requests arrive. `roundMs` is
+ * the deadline of the call, so calls to a frozen host do not pile up.
+ */
 function inRounds<Answer>(roundMs: number) {
   let round: { readonly beganAtMs: number; readonly answer: Promise<Answer> } | null = null;
   return (nowMs: number, ask: () => Promise<Answer>): Promise<Answer> => {

@@ -1,7 +1,10 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 
-/** Where a log is on a member's host. Members of earlier releases do not report their directory. */
+/**
+ * Returns the path of a log file on a member's host. Members of earlier releases do not report their
+ * directory, so their path contains `$PGDATA`.
+ */
 export function logPathOf(snapshot: ClusterSnapshot, id: MemberId, file = "postgresql.log"): string {
   return `${statusOf(snapshot, id)?.stateDirectory ?? "$PGDATA.guacamole"}/${file}`;
 }

@@ -1,4 +1,4 @@
-/** Since when the cluster accepts no writes, as one member has observed it. */
+/** Determines since when the cluster has accepted no writes, as far as one member has observed. */
 import type { Epoch } from "../../base/ids.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import { downForMs, pausedBefore } from "../../cluster/failover/write-pause.ts";
@@ -6,22 +6,33 @@ import { keepsAllOut } from "../../cluster/status/refusal.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, writability } from "../../decision/cluster-snapshot.ts";
 
-/** What a member keeps from one look to the next. */
+/** What a member remembers about the cluster's writability from one check to the next. */
 export interface WritesSeen {
-  /** By the monotonic clock. */
+  /** The time of the check, by the monotonic clock. */
   readonly lookedAtMs: number;
-  /** The last in which it saw that writes were accepted. Null: none since it started. */
+  /**
+   * The last epoch in which this member saw that writes were accepted. Null if it has seen none since it
+   * started.
+   */
   readonly writableEpoch: Epoch | null;
-  /** The number of the last change of the primary that is recorded to have led to writes. */
+  /**
+   * The number of the last failover record whose new primary is recorded as writable, or 0 if there is none.
+   */
   readonly completed: number;
-  /** Null: writes are accepted, or the cluster is not initialized. */
+  /**
+   * The current outage. Null if writes are accepted, or if the cluster is not initialized or is a standby
+   * cluster.
+   */
   readonly outage: Outage | null;
 }
 
-/** A member looks twice a second at least. After a longer gap it was frozen, and has missed the moment. */
+/**
+ * The longest time between two checks for which the start of an outage counts as exact. A running member
+ * checks more often, so after a longer gap it was frozen and has missed the moment.
+ */
 const GAP_MS_MAX = 3_000;
 
-/** `before` is null at a member's first look. */
+/** Updates what the member knows about the outage. @param before is null at the member's first check. */
 export function seeWrites(before: WritesSeen | null, snapshot: ClusterSnapshot, wallMs: number): WritesSeen {
   const { state, nowMs } = snapshot;
   const completed = state.failovers?.findLast((each) => hasPhase(each, "writable"))?.number ?? 0;
@@ -34,24 +45,32 @@ export function seeWrites(before: WritesSeen | null, snapshot: ClusterSnapshot, 
 }
 
 function observed(before: WritesSeen | null, now: WritesSeen, wallMs: number): Outage {
-  // Also where a new primary has accepted writes, and this member has seen none of it: the outage that it knew is over.
+  // The start is unknown at the first check. It is also unknown if a new primary has accepted writes
+  // unnoticed by this member: the outage that the member knew is over, and this is a new one.
   if (before === null || (before.outage !== null && before.completed !== now.completed))
     return { sinceMs: wallMs, isExact: false };
   return before.outage ?? { sinceMs: wallMs, isExact: now.lookedAtMs - before.lookedAtMs <= GAP_MS_MAX };
 }
 
-/** The first sign of the failure, if a change of the primary has not led to writes yet. */
+/**
+ * Returns the time of the first evidence of the failure, if the last change of primary has not led to writes
+ * yet. Otherwise returns null.
+ */
 function byRecord({ state }: ClusterSnapshot, writableEpoch: Epoch | null): number | null {
   const { failovers = [], reign } = state;
   const record = failovers.at(-1);
   if (record === undefined || reign === null || hasPhase(record, "writable")) return null;
-  // The phase is recorded some time after the first write.
+  // The phase `writable` is recorded some time after the first write. So the record also counts as complete
+  // if this member has seen writes in the new epoch.
   const isOpen =
     record.epoch === reign.epoch || (record.nextEpoch === reign.epoch && writableEpoch !== reign.epoch);
   return isOpen ? record.atMs - (pausedBefore(failovers, record) ?? 0) : null;
 }
 
-/** Since when the primary says itself that it serves no clients. */
+/**
+ * Returns the time since which the primary's own status shows that it serves no clients. Null if its status
+ * does not show that, or if it is unreachable.
+ */
 function byReport(snapshot: ClusterSnapshot, wallMs: number): number | null {
   const { state, observations, nowMs } = snapshot;
   if (state.reign === null || isUnreachable(snapshot, state.reign.primaryId)) return null;

@@ -62,7 +62,10 @@ const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
 
 const CHECK_METHODS: readonly string[] = ["GET", "HEAD", "OPTIONS"];
 
-/** Whether a request is a health check, or a read of existing monitoring. These need no token. */
+/**
+ * Checks whether a request is a health check or reads one of the Patroni-compatible documents. Such requests
+ * need no token.
+ */
 export function isHealthCheck(method: string, path: string): boolean {
   const isKnown =
     Object.hasOwn(HEALTH_CHECKS, path) ||
@@ -71,7 +74,10 @@ export function isHealthCheck(method: string, path: string): boolean {
   return isKnown && CHECK_METHODS.includes(method);
 }
 
-/** Health checks for load balancers, and reads for existing monitoring. */
+/**
+ * Returns the routes of the health checks for load balancers, and of the Patroni-compatible documents for
+ * monitoring.
+ */
 export function probeRoutes(observer: HealthObserver) {
   const open = { scope: "none", group: "health" } as const;
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {

@@ -1,4 +1,4 @@
-/** The warnings in `status`, each with a code, a sentence and a hint. */
+/** Collects the warnings that `guacamole status` shows. Each has a code, a text and a hint. */
 
 import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import { copyWayOut } from "../../cluster/replication/copies.ts";
@@ -64,14 +64,17 @@ import { describeService, describeUnreachable } from "./describe-service.ts";
 import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";
 
-/** Everything that a person should know or repair, the worst first. */
+/** Returns all warnings as the API shows them, the most severe first. */
 export function describeWarnings(snapshot: ClusterSnapshot, now: string): ClusterDocument["warnings"] {
   return findWarnings(snapshot, now)
     .map(({ code, text, hint }) => ({ code, severity: WARNINGS[code].severity, text, hint }))
     .sort((one, other) => SEVERITIES.indexOf(one.severity) - SEVERITIES.indexOf(other.severity));
 }
 
-/** The same, each with what it is about. */
+/**
+ * Returns all warnings unsorted, with the fields that identify their subject (`member`, `about`,
+ * `reporters`).
+ */
 export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot.nowWallMs)): Warning[] {
   const lostMajority = describeLostMajority(snapshot);
   return [
@@ -146,8 +149,8 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
 }
 
 /**
- * Only the answering member can report this. If a majority is connected, an election is running, which needs no
- * warning.
+ * Warns if this member has no Raft leader and cannot reach a majority of the voters. Only the answering
+ * member can report that. If a majority is connected, an election is running, which needs no warning.
  */
 export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   const { state, raft, selfId, observations } = snapshot;
@@ -169,7 +172,10 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Not among the warnings: programs may wait until there are none. */
+/**
+ * Returns suggestions for a safer setup. They are separate from the warnings, because scripts may wait until
+ * there are no warnings.
+ */
 export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   return [
     ...adviceOnTls(snapshot.state),
@@ -184,7 +190,7 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   if (snapshot.state.following != null) return [];
   return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
-    // A lost slot is a warning.
+    // A lost slot is reported as a warning instead.
     problem === null || problem === LOST
       ? []
       : [
@@ -196,7 +202,9 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
   );
 }
 
-/** For a cluster with the default rules that was formed without `--require-tls`. */
+/**
+ * The advice for a cluster that has the default `pg_hba.conf` rules and was formed without `--require-tls`.
+ */
 export const TLS_ADVICE = {
   text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data unencrypted.",
   hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
@@ -315,14 +323,16 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     const status = statusOf(snapshot, id);
     const why = status?.startProblem;
     if (status == null || why === undefined) return [];
-    // The message may be in any language, so the advice goes by what guacamole has found out itself.
+    // PostgreSQL's message may be in any language, so the hint depends only on what guacamole has determined
+    // itself, and on file names.
     const repair = `Fix that error on ${name}: PostgreSQL then starts automatically.`;
     let hint = `${repair} If that is a parameter, see 'guacamole config show'. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
     if (lacksRoomToStart(status))
       hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts automatically.`;
     else if (why.startsWith(ENDS_AT_START))
       hint = `${repair} Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
-    // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
+    // A clone gets `postgresql.auto.conf` from its source, whose PostgreSQL may be a later minor version with
+    // more parameters.
     else if (why.includes("postgresql.auto.conf"))
       hint = `Remove that line from the file on ${name}: PostgreSQL then starts automatically. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
     else if (why.endsWith(RUNS_AS_BEFORE))
@@ -349,7 +359,10 @@ function describeDebiansReach(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** Roles and databases are replicated, so most members report the same problem. It is shown once. */
+/**
+ * Warns if guacamole cannot log in as superuser. Roles and databases are replicated, so most members report
+ * the same problem, which is shown once.
+ */
 function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
   const problems = snapshot.state.members.flatMap(({ id, name }) => {
     const entry = statusOf(snapshot, id)?.entry;
@@ -366,7 +379,10 @@ function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** It may be forgotten, and the cluster survives one failure fewer meanwhile. */
+/**
+ * Warns of members that an operator has stopped. They are easily forgotten, and meanwhile the cluster
+ * survives one failure fewer.
+ */
 function describeStopped(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const { name } = member;
@@ -388,12 +404,15 @@ function describeStopped(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
-/** On the primary a slot's user may come back soon, so a slot is reported only if it keeps this much WAL. */
+/**
+ * The retained WAL from which a slot on the primary gets a warning. With less, its consumer may just be about
+ * to reconnect.
+ */
 const KEPT_BYTES_TOLD = 2 ** 30;
 
 /**
- * Slots are not copied to other members. After a change of the primary they stay on the old one, and keep WAL until
- * its disk is full.
+ * Warns of inactive replication slots that guacamole does not manage. PostgreSQL does not copy them to other
+ * members, so after a change of primary they stay on the old primary, and retain WAL until its disk is full.
  */
 function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const { members, reign } = snapshot.state;
@@ -424,13 +443,16 @@ function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, i
   const drop = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
   if (!declaredLogicalSlots(spec.declared).some(({ name }) => name === slot.name))
     return `${drop} If its consumer must survive a failover, let guacamole manage the slot: '${slotAddCommand(slot)}'.`;
-  // On the primary a declared slot that is dropped by SQL is made anew.
+  // Dropping a declared slot by SQL does not help on the primary, because guacamole creates it again.
   return isPrimary
     ? `Start its consumer. If nothing needs it: 'guacamole slot remove ${slot.name}'.`
     : `${drop} It is a managed slot, so guacamole creates it on each new primary.`;
 }
 
-/** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */
+/**
+ * Warns of a managed slot that retains much WAL on the primary, and of a declared slot that is missing on a
+ * member.
+ */
 function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const { reign } = snapshot.state;
   const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
@@ -464,7 +486,10 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   });
 }
 
-/** Only the primary archives WAL. Its disk keeps WAL until the archive accepts it. */
+/**
+ * Warns if the primary cannot archive WAL. Only the primary archives, and it retains WAL on its disk until
+ * the archive accepts it.
+ */
 function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const { reign } = state;
@@ -488,7 +513,10 @@ function describeArchiveFailure(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Two histories in one archive, or a copy that was cut short when the old primary died. */
+/**
+ * Warns of files in the archive that differ from this cluster's files of the same name. Either two histories
+ * share the archive, or a copy was cut short when the old primary died.
+ */
 function describeArchiveConflicts(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const conflicts =
@@ -527,7 +555,10 @@ function describeFailingLoops(snapshot: ClusterSnapshot): Warning[] {
   );
 }
 
-/** The audit trail itself is complete. Only the copy in syslog lacks entries. */
+/**
+ * Warns if the audit trail does not reach syslog. The audit trail itself is complete, and only the copy in
+ * syslog lacks entries.
+ */
 function describeSyslogProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const syslog = statusOf(snapshot, id)?.syslog;

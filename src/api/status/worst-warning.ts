@@ -1,4 +1,4 @@
-/** What `status` and the console begin with. */
+/** Picks the most severe problem, which `guacamole status` and the console show first. */
 import type { ClusterDocument } from "./cluster-documents.ts";
 
 export interface Worst {
@@ -6,7 +6,10 @@ export interface Worst {
   readonly text: string;
 }
 
-/** The first sentence of the worst warning, which the API lists first. Null: there is none, or each may be intended. */
+/**
+ * Returns the first sentence of the most severe warning, which the API lists first. Null if there are no
+ * warnings, or only those of severity `info`, which may be intended.
+ */
 export function worstWarning({ warnings: [worst] }: ClusterDocument): Worst | null {
   if (worst === undefined || worst.severity === "info") return null;
   return { severity: worst.severity ?? "warning", text: worst.text.split(/(?<=\.) /, 1).join("") };

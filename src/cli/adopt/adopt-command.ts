@@ -12,10 +12,13 @@ import { withWait } from "../client/wait.ts";
 import { renderExisting, renderPlan } from "./render-takeover.ts";
 
 const PATH = "/v1/cluster/takeover";
-/** The hosts are asked twice, and try the parameters in between. */
+/**
+ * The timeout of `--complete`. The member asks the hosts for their facts twice, and has them test the
+ * parameters in between.
+ */
 const DEADLINE_MS = 120_000;
 
-/** `guacamole adopt` */
+/** Defines `guacamole adopt`. */
 export function adoptCommand(ports: CliPorts) {
   const command = clientCommand("adopt")
     .summary("migrate an existing PostgreSQL or Patroni cluster in place, without a dump or copy")
@@ -83,7 +86,10 @@ function renderAdopted(member: string, { toDo }: ExistingServerDocument): string
   return renderLines([done, ...toDo]);
 }
 
-/** Longer than the member waits for the hosts, and for their trials of the parameters. */
+/**
+ * The timeout of a request that computes the plan. The member waits for the hosts' facts, and then for their
+ * tests of the parameters.
+ */
 const LOOK_MS = 60_000;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
@@ -99,9 +105,7 @@ async function confirm(ports: CliPorts, member: string, existing: ExistingServer
   if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }
 
-// `guacamole adopt --complete`
-
-/** It restarts nothing, so it asks for no confirmation. */
+/** Runs `guacamole adopt --complete`. It restarts nothing, so it asks for no confirmation. */
 async function completeTakeover(
   ports: CliPorts,
   client: Client,
@@ -121,8 +125,8 @@ async function completeTakeover(
 }
 
 /**
- * As `followOperation`. The remaining tasks are also printed if it fails: the primary may be the cluster's all the same, and then
- * there is no dry run that shows it again.
+ * Follows the operation as `followOperation` does, but also prints the remaining manual tasks if it fails.
+ * The primary may have been adopted anyway, and a dry run can then not show the tasks again.
  */
 async function followTakeover(
   ports: CliPorts,

@@ -6,7 +6,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Released } from "./released.ts";
 
-/** `guacamole release` */
+/** Defines `guacamole release`. */
 export function releaseCommand(ports: CliPorts) {
   return new Command("release")
     .summary("stop managing this host's PostgreSQL, and leave it as a plain server")

@@ -1,14 +1,17 @@
-/** A stopped PostgreSQL that starts without guacamole. */
+/** The result of `guacamole release`: a stopped PostgreSQL that can be started without guacamole. */
 export interface Released {
   readonly dataDirectory: string;
   readonly isStandby: boolean;
-  /** The server that a standby receives WAL from. Null: none. */
+  /** The server from which a standby receives WAL. Null if there is none. */
   readonly follows: string | null;
   readonly startCommand: string;
-  /** As in `15/main`: Debian's tools and its service start it. Absent: it was no cluster of Debian's on this host. */
+  /**
+   * The name of the Debian cluster, such as `15/main`, under which Debian's tools and service start the
+   * server. Absent if the server was not a Debian cluster on this host.
+   */
   readonly debianCluster?: string;
-  /** What else has to be known or done, a sentence each. */
+  /** What else the operator has to know or do, one sentence each. */
   readonly notes: readonly string[];
-  /** Where guacamole's own files for PostgreSQL are. */
+  /** The directory in which guacamole's own files for this PostgreSQL remain. */
   readonly keptIn: string;
 }

@@ -1,11 +1,11 @@
-/** The plan of a takeover, for people. */
+/** Renders the plan of an adoption for the terminal. */
 import type { ExistingServerDocument } from "../../api/adopt/existing-server-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 
 type Plan = Pick<ExistingServerDocument, "changes" | "warnings" | "toDo" | "obstacles">;
 
-/** The server, what stays, and the plan. */
+/** Renders a summary of the server, the settings that stay, the plan, and its impact. */
 export function renderExisting(server: ExistingServerDocument): string {
   const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
   const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
@@ -37,7 +37,7 @@ export function renderExisting(server: ExistingServerDocument): string {
   ].join("");
 }
 
-/** What changes, and what an operator has to know or do. */
+/** Renders what changes, and what an operator has to know or do. */
 export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string {
   const byMember = [...Map.groupBy(changes, ({ member }) => member)].sort(([a], [b]) =>
     (a ?? "").localeCompare(b ?? ""),
@@ -52,7 +52,7 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
   ].join("");
 }
 
-/** Changes with the same reason stand together, above it. */
+/** Renders changes with the same reason together, followed by that reason. */
 function linesOf(changes: Plan["changes"]): readonly string[] {
   return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, those]) => [
     ...those.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),

@@ -16,12 +16,14 @@ import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
 import { rehearseCommand } from "./rehearsal-commands.ts";
 
 const POLL_MS = 500;
-/** The primary may have to write a checkpoint first. */
+/**
+ * The deadline for starting a backup. It is long because the primary may have to write a checkpoint first.
+ */
 const BEGIN_DEADLINE_MS = 70_000;
 const OTHER_MAJOR =
   "Backups of another major version cannot be restored into this cluster, and the retention does not remove them. Remove them and their WAL when you no longer need them.";
 
-/** `guacamole backup` */
+/** Builds the command `guacamole backup`. */
 export function backupCommand(ports: CliPorts) {
   return new Command("backup")
     .summary("backups, WAL archiving and restore tests")
@@ -76,7 +78,8 @@ async function untilMade(
     await followOperation(ports, client, operation);
     return client.get("/v1/backups");
   }
-  // A member of 0.3.0 names only the backups that are running.
+  // A member of release 0.3.0 does not send the new backup's name. It only lists the backups that are
+  // running.
   const { name = begun.running.at(-1)?.name } = begun;
   let backups: BackupsDocument = begun;
   while (backups.running.some((each) => each.name === name)) {
@@ -84,7 +87,8 @@ async function untilMade(
       throw new CliError(EXIT.unknown, "The backup is still running.", "'guacamole backup list' shows it.");
     backups = await client.get("/v1/backups");
   }
-  // pgBackRest names a backup at its end.
+  // pgBackRest gives a backup its final name only at the end, so any new backup of the same member is
+  // accepted.
   const maker = begun.running.find((each) => each.name === name)?.member;
   const known = new Set(begun.backups.map((each) => each.name));
   const isMade = backups.backups.some(

@@ -1,4 +1,4 @@
-/** The target of a restore, in the words of the question before it. */
+/** Formats the target of a restore for the confirmation prompt. */
 import { parseInstant, toLocalTime, withZone } from "../../api/http/instant.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -6,9 +6,11 @@ import type { CliPorts } from "../client/ports.ts";
 import { isWatched } from "../client/warn-first.ts";
 
 /**
- * The time in UTC and in this host's zone, and how far back it is, so that a wrong zone or day is noticed.
+ * Formats a target time in UTC and in this host's time zone, with how long ago it was, so that a wrong zone
+ * or day is noticed.
  *
- * @throws {CliError} if a person would be asked about something that is no time. A script gets the member's refusal.
+ * @throws {CliError} if the text is not a valid time and a person would be prompted. A script gets the
+ * member's refusal instead.
  */
 export function describeTime(ports: CliPorts, options: { readonly yes?: true }, text: string): string {
   const at = parseInstant(withZone(text));

@@ -8,18 +8,24 @@ import { renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 
-/** The leader waits for the removal, and then lists the backups on every host. */
+/**
+ * The deadline of a request. It is long because the leader waits for the removal, and then lists the backups
+ * on every host.
+ */
 const DEADLINE_MS = 70_000;
 const POLL_MS = 2_000;
-/** The retention lets these backups go, and their removal has to wait. */
+/** The reasons which mean that a backup has expired, but that its removal has to wait. */
 const AWAITED: readonly (KeepReason | undefined)[] = ["unproven", "clock", "held"];
 
-/** What this retention would keep. */
+/** Asks what this retention policy would retain and remove, without changing anything. */
 export function tryRetention(client: Client, query: NonNullable<BackupPolicy["retention"]>) {
   return client.get("/v1/backups/expiry", { query, deadlineMs: DEADLINE_MS });
 }
 
-/** Has the leader remove what a new retention lets go, without the day of grace. @returns a notice if that is not known to have begun. */
+/**
+ * Has the leader remove what has expired under a new retention, without the grace period of one day.
+ * @returns a notice if the removal is not known to have started.
+ */
 export async function expireAtOnce(client: Client): Promise<readonly string[]> {
   try {
     await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
@@ -30,12 +36,12 @@ export async function expireAtOnce(client: Client): Promise<readonly string[]> {
   }
 }
 
-/** Those that go as soon as nothing holds them back. */
+/** Returns the expired backups that will be removed as soon as nothing blocks their removal. */
 export function heldBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
   return backups.filter(({ stays }) => [...AWAITED, "standby"].includes(stays?.reason));
 }
 
-/** `guacamole backup expire` */
+/** Builds the command `guacamole backup expire`. */
 export function expireCommand(ports: CliPorts) {
   return clientCommand("expire")
     .summary("remove expired backups and WAL now, or show what would be removed")
@@ -55,7 +61,7 @@ export function expireCommand(ports: CliPorts) {
           throw new CliError(EXIT.unknown, "The removal is still running.", "See 'guacamole events'.");
         after = await look();
       }
-      // What a host does not list because it does not answer is not known to be gone.
+      // If a host has not answered, the backups that are missing from the list are not known to be removed.
       const removed = (after.isComplete ? before.backups : [])
         .filter(({ name }) => !after.backups.some((each) => each.name === name))
         .map(({ name }) => name);
@@ -72,7 +78,10 @@ export function expireCommand(ports: CliPorts) {
     });
 }
 
-/** The leader goes on by itself until all is gone, unless something fails or holds it. */
+/**
+ * Checks whether the removal is still in progress. The leader continues by itself until all expired files are
+ * gone, unless a step fails or is blocked.
+ */
 function isUnderWay({ isRunning, isComplete, backups, hasOldWal, failures }: ExpiryDocument): boolean {
   return (
     failures.length === 0 &&

@@ -18,7 +18,7 @@ const PROGRESS_MS = 5_000;
 const ANSWER_MS = 30_000;
 const AGAIN = "Run the same command again.";
 
-/** `guacamole recover from-backup` */
+/** Builds the command `guacamole recover from-backup`. */
 export function fromBackupCommand(ports: CliPorts) {
   return clientCommand("from-backup")
     .summary("rebuild the cluster from a backup after the loss of all hosts")
@@ -64,12 +64,13 @@ export function fromBackupCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill",
     )
     .action(async (options) => {
-      // The end of the archive leaves nothing out, and a drill replaces no cluster.
+      // Only a target time needs a confirmation. Recovering to the end of the archive loses nothing, and a
+      // drill replaces no cluster.
       const words =
         options.to === undefined || options.drill === true
           ? null
           : `This recovers the cluster to ${describeTime(ports, options, options.to)}, without anything that was committed later.`;
-      // The question comes first, because reading the key may end standard input.
+      // The prompt comes first, because reading the key may consume all of standard input.
       if (words !== null) await askFirst(ports, options, words);
       const keys = [...(await readKeyFile(options.key))];
       const { targets } = await resolveConnection(ports, options);
@@ -98,7 +99,8 @@ export function fromBackupCommand(ports: CliPorts) {
       if (words !== null && !isWatched(ports, options)) ports.terminal.err(renderLines([words]));
       const made = await untilMade(ports, client, async (question) => {
         await requireMeant(ports, question);
-        // Without the header by which a terminal offers to ask.
+        // The request is repeated without the header `X-Keep-Protections`, by which an interactive client has
+        // the member wait for a confirmation.
         await client.transport.post("/v1/recover", body, {});
       });
       const joinCommands: string[] = [];
@@ -106,15 +108,19 @@ export function fromBackupCommand(ports: CliPorts) {
         for (const _other of made.joinsByItself ? [] : made.formerMembers.slice(1))
           joinCommands.push(joinCommandOf(await client.post("/v1/members", { takesKey: false })));
       } finally {
-        // Where recovery ended is told only once.
+        // The result is printed even if creating a join command fails, because this is the only report of
+        // where recovery ended.
         printResult(ports, options.output, { ...made, joinCommands }, renderNewCluster);
       }
     });
 }
 
-/** @throws {CliError} unless the operator wants a real cluster all the same. */
+/**
+ * Asks whether to continue although another server seems to write to the archive.
+ * @throws {CliError} unless the operator still wants a real cluster.
+ */
 async function requireMeant(ports: CliPorts, question: string): Promise<void> {
-  // A pipe has the key, and no answer.
+  // Piped input has supplied the key, and cannot answer a prompt.
   if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, question);
   const typed = await ports.readLine(`${question}\nContinue, and write to that archive? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return;

@@ -9,21 +9,21 @@ import { renderLines, renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { readKeyFile, writeKeyFile, writeKeyPair } from "./key-file.ts";
 
-/** The keys of the spec, and those that only existing backups have. */
+/** The use of each backup key: the keys in the spec, and the keys that only existing backups have. */
 interface KeyUse {
   readonly keys: readonly {
     readonly id: string;
     readonly isInSpec: boolean;
-    /** The backups that it opens, oldest first. */
+    /** The backups whose cluster state this key decrypts, oldest first. */
     readonly backups: readonly string[];
-    /** Those that no key of the spec opens. */
+    /** The backups of this key that no key in the spec can decrypt. */
     readonly stranded: readonly string[];
   }[];
-  /** Why the backups may not all be known. */
+  /** The reasons why the list of backups may be incomplete. */
   readonly problems: readonly string[];
 }
 
-/** `guacamole backup key` */
+/** Builds the command `guacamole backup key`. */
 export function keyCommand(ports: CliPorts) {
   return new Command("key")
     .summary("manage the keys that encrypt the cluster state in backups")
@@ -72,7 +72,7 @@ function createCommand(ports: CliPorts) {
       const id = keyIdOf(publicKey);
       await writeKeyFile(file, secretKey, name);
       await client.post("/v1/backups/keys", { body: { publicKey } }).catch((error: unknown) => {
-        // The change may have been committed all the same.
+        // The key file is retained, because the change may have been committed despite the error.
         ports.terminal.err(`${file} is kept. Remove it unless 'guacamole backup key list' shows ${id}.\n`);
         throw error;
       });

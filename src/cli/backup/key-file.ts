@@ -1,4 +1,4 @@
-/** The file with the secret key for the cluster state in backups. */
+/** Writes and reads the file with the secret key that decrypts the cluster state in backups. */
 import { open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { createSecretKey, isWholeKey, publicKeyOf, SECRET_KEY } from "../../api/backup/sealed-state.ts";
@@ -7,7 +7,11 @@ import { KEYS_MAX, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 
-/** A key for a cluster that does not exist yet: both files, or neither. @returns the public key. @throws {CliError} */
+/**
+ * Creates a key pair for a cluster that does not exist yet. Either both files are written, or neither.
+ * @returns the public key.
+ * @throws {CliError}
+ */
 export async function writeKeyPair(file: string, publicKeyFile: string): Promise<string> {
   const secretKey = await createSecretKey();
   const publicKey = publicKeyOf(secretKey);
@@ -21,7 +25,11 @@ export async function writeKeyPair(file: string, publicKeyFile: string): Promise
   return publicKey;
 }
 
-/** Never replaces a file. The key is on the disk when this returns. @throws {CliError} */
+/**
+ * Writes the secret key to a new file, and never replaces an existing file. The key is synced to disk when
+ * this returns.
+ * @throws {CliError}
+ */
 export async function writeKeyFile(file: string, secretKey: string, cluster: string | null): Promise<void> {
   const publicKey = publicKeyOf(secretKey);
   const text = [
@@ -58,9 +66,14 @@ function notWritten(file: string, error: unknown): CliError {
   return new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`, "Nothing was changed.");
 }
 
-/** The secret keys in a file, or in several that were joined. No error shows any of its text. @throws {CliError} */
+/**
+ * Reads the secret keys from a key file, or from several key files that were concatenated. No error message
+ * shows any of the file's text.
+ * @throws {CliError}
+ */
 export async function readKeyFile(file: string): Promise<readonly string[]> {
-  // It may come back from a mail, a password manager or paper: wrapped, indented, quoted, or in capitals.
+  // The key may come from an email, a password manager or paper, and so may be wrapped, indented, quoted or
+  // in capitals.
   const text = (await readText(file)).toLowerCase().replace(/\s+/g, "");
   const found = [...new Set(text.match(/gcm_backup_secret\.(?:[0-9a-f]{64}\.[0-9a-f]{64})?/g) ?? [])];
   const refuse = (why: string) =>

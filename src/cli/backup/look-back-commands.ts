@@ -1,4 +1,7 @@
-/** `guacamole restore find`, `open` and `close`: they bring a table back while the cluster goes on. */
+/**
+ * The commands `guacamole restore find`, `open` and `close`, which bring a table back while the cluster keeps
+ * running.
+ */
 import type { Command } from "@commander-js/extra-typings";
 import { toInstant, toLocalTime } from "../../api/http/instant.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
@@ -18,7 +21,7 @@ import {
   untilRecovered,
 } from "./restore-commands.ts";
 
-/** Adds them to `guacamole restore`. */
+/** Adds the subcommands `find`, `open` and `close` to `guacamole restore`. */
 export function withLookBack(restore: Command, ports: CliPorts) {
   return restore
     .addCommand(findCommand(ports))
@@ -38,7 +41,7 @@ function findCommand(ports: CliPorts) {
     .option("--member <member>", "the member whose host searches (default: the primary)")
     .addHelpText("after", "\nExample:\n  guacamole restore find --since 30m --min-rows 10")
     .action(async (options) => {
-      // This client still sends the cancellation after Ctrl-C.
+      // This client ignores Ctrl-C, so that it can still send the cancellation afterwards.
       const client = await openClient({ ...ports, interrupted: new AbortController().signal }, options);
       const { since, until, minRows, member } = options;
       const body = { since: timeOf(ports, since), until: until && timeOf(ports, until), minRows, member };
@@ -54,7 +57,7 @@ function findCommand(ports: CliPorts) {
     });
 }
 
-/** A duration stands for the time that long ago. The member reads all other text. */
+/** Converts a duration into the time that long ago. Any other text is left for the member to parse. */
 function timeOf({ clock }: CliPorts, text: string): string {
   const ago = parseDuration(text);
   return ago.ok ? toInstant(Math.max(0, clock.wallMs() - ago.value)) : text;
@@ -78,7 +81,8 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
     rows,
   ).split("\n");
   const listed = changes.flatMap(({ kind, toLsn, database, relations }, at) => {
-    // Inserting old rows undoes no UPDATE, and doubles each row whose key it has changed.
+    // An UPDATE gets no `--table`. Inserting the old rows does not undo it, and duplicates each row whose key
+    // it has changed.
     const table = relations.length === 0 || kind === "update" ? "" : ` --table ${relations}`;
     return [
       lines[at] ?? "",

@@ -1,4 +1,7 @@
-/** `guacamole backup set` and `show`: the spec's section `backups`. */
+/**
+ * The commands `guacamole backup set` and `guacamole backup show`, which change and show the spec's section
+ * `backups`.
+ */
 import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
@@ -16,10 +19,13 @@ import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-c
 import { expireAtOnce, heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
-/** Takes a setting out. */
+/** The option value that removes a setting. */
 const OFF = "off";
 const STANZA_PENDING = "The stanza is not ready yet. 'guacamole status' warns if it cannot be created.";
-/** The hosts try the archive, and then the parameters. */
+/**
+ * The deadline for changing the archive. It is doubled because the hosts first test the archive, and then the
+ * parameters.
+ */
 const ARCHIVE_DEADLINE_MS = 2 * TRIAL_DEADLINE_MS;
 
 export function setPolicyCommand(ports: CliPorts) {
@@ -108,7 +114,9 @@ export function setPolicyCommand(ports: CliPorts) {
       if (options.restart === true) await warnOfRestart(ports, options);
       const former = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);
-      // The trial has kept the last backup that passed. Without rehearsals that one goes too, and so gets its day of grace.
+      // The preview has retained the last backup that passed a restore test. If this change turns restore
+      // tests off, that backup expires too, although the user has not seen that. So the grace period of one
+      // day then applies.
       const isAsTried = isNew && (rehearse !== OFF || present.rehearsal?.schedule === undefined);
       const notices = [...changes.notices, ...(isAsTried ? await expireAtOnce(client) : [])];
       const isPending =
@@ -118,7 +126,7 @@ export function setPolicyCommand(ports: CliPorts) {
       if (primary !== undefined && primary !== former)
         ports.terminal.err(`The primary is now ${primary}; it was ${former}.\n`);
       const pending = `Archiving ${archive === null ? "stops" : "starts"} after a restart of PostgreSQL: 'guacamole restart --pending-only'.`;
-      // The server's notice of the restart may be over by now.
+      // The server's notice that `archive_mode` needs a restart may be outdated by this point.
       const left = notices.filter((notice) => !notice.startsWith("archive_mode:"));
       if (archive?.stanza !== undefined) left.push(...(await stanzaTroubles(ports, client)));
       const shown = { ...(await readPolicy(client)), notices: isPending ? [...left, pending] : left };
@@ -126,7 +134,10 @@ export function setPolicyCommand(ports: CliPorts) {
     });
 }
 
-/** The primary creates the stanza after the change, and retries by itself. So the setting holds even if this reports a failure. */
+/**
+ * Waits for the stanza, and returns notices about its problems. The primary creates the stanza after the
+ * change, and retries by itself, so the setting remains saved even if a failure is reported.
+ */
 async function stanzaTroubles(ports: CliPorts, client: Client): Promise<readonly string[]> {
   const read = () => client.get("/v1/cluster");
   const seen = await waitUntil(ports, TRIAL_DEADLINE_MS, read, (each) => each.isStanzaPending !== true);
@@ -139,7 +150,10 @@ async function primaryOf(client: Client): Promise<string | undefined> {
   return (await client.get("/v1/cluster")).reign?.primary;
 }
 
-/** Undefined: it stays. Null: it is turned off. */
+/**
+ * Returns the archive setting that the options ask for: undefined to leave it unchanged, and null to turn
+ * archiving off.
+ */
 function archiveIn(options: {
   readonly archiveDir?: string;
   readonly archiveStanza?: string;
@@ -150,7 +164,10 @@ function archiveIn(options: {
   return stanza === undefined ? undefined : { stanza };
 }
 
-/** A sentence after a space. Empty: no backup goes. */
+/**
+ * Describes the backups that a new retention removes, in sentences with a leading space. Returns the empty
+ * string if no backup is removed.
+ */
 function describeLoss(expiry: ExpiryDocument): string {
   if (!expiry.isComplete)
     return " It is not known whether the new retention removes any backup, because not every host could list its backups.";
@@ -176,6 +193,10 @@ function renderTrial({
 
 type Changes<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | typeof OFF | undefined };
 
+/**
+ * Applies changes to a group of settings. An undefined value leaves a field unchanged, and `OFF` removes the
+ * field.
+ */
 function changed<Fields extends object>(
   present: Fields | undefined,
   changes: Changes<NoInfer<Fields>>,
@@ -199,7 +220,7 @@ export function showPolicyCommand(ports: CliPorts) {
 }
 
 async function readPolicy(client: Client) {
-  // Members of 0.3.0 send neither job.
+  // Members of release 0.3.0 send neither `backup` nor `rehearsal`.
   const [{ spec }, { backup = null, rehearsal = null }] = [
     await client.get("/v1/spec"),
     await client.get("/v1/cluster"),

@@ -2,10 +2,13 @@ import { clientCommand, openClient } from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** The backups are listed, and the primary archives its WAL first. */
+/**
+ * The deadline for starting a restore test. It is long because the backups are listed, and the primary
+ * archives its WAL first.
+ */
 const BEGIN_DEADLINE_MS = 120_000;
 
-/** `guacamole backup rehearse` */
+/** Builds the command `guacamole backup rehearse`, which runs a restore test. */
 export function rehearseCommand(ports: CliPorts) {
   return clientCommand("rehearse")
     .summary("restore test: restore the newest backup to a temporary copy and verify it")

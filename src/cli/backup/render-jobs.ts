@@ -2,7 +2,10 @@ import type { JobDocument } from "../../api/backup/job-documents.ts";
 import { toSecond } from "../../api/http/instant.ts";
 import { formatDuration } from "../../base/duration.ts";
 
-/** One line for `status`. A failure is a warning there. */
+/**
+ * Renders a job's last success and next scheduled time as one line for `guacamole status`. A failure is left
+ * out, because that command shows it as a warning.
+ */
 export function renderJob(label: string, { succeeded, nextAt }: JobDocument): string {
   const took = formatDuration(Math.max(1, Math.round((succeeded?.tookMs ?? 0) / 1_000)) * 1_000);
   const last =

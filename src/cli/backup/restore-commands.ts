@@ -13,16 +13,20 @@ import { isWatched, YES } from "../client/warn-first.ts";
 import { describeTime } from "./describe-target.ts";
 
 const POLL_MS = 500;
-/** Members archive WAL, start PostgreSQL or remove data before they answer. */
+/**
+ * The deadline of a request that changes something. It is long because members archive WAL, start PostgreSQL
+ * or remove data before they answer.
+ */
 export const WRITE_DEADLINE_MS = 200_000;
 const PROGRESS_MS = 5_000;
+/** How long the restore may be missing from the cluster's answers before the command stops waiting. */
 const SILENCE_MS_MAX = 60_000;
 const NO_SECOND_QUESTION =
   "That happens as soon as the backup is recovered. To check the result first, use --only-recover.";
 const LOSS =
   "Everything committed after that is lost, in all databases. Every session ends, and writes wait until another member is cloned.";
 
-/** `guacamole restore` */
+/** Builds the command `guacamole restore`. */
 export function restoreCommand(ports: CliPorts) {
   return new Command("restore")
     .summary("point-in-time recovery (PITR) from a backup")
@@ -35,7 +39,7 @@ export function restoreCommand(ports: CliPorts) {
     .addCommand(forgetCommand(ports));
 }
 
-/** A command with the options for the target and the backup of a recovery. */
+/** Builds a command with the options that choose the target and the backup of a recovery. */
 export function recoveryCommand(name: string) {
   return clientCommand(name)
     .option("--to <time>", "recover to this time: '2027-01-31 14:03', UTC unless it names a zone")
@@ -56,7 +60,7 @@ export function recoveryCommand(name: string) {
     .option("--command <command>", "a command that fetches a base backup into the directory %p");
 }
 
-/** Those options, as the fields of a request. */
+/** Converts the options of `recoveryCommand` into the fields of a request. */
 export function recoveryOf(options: ReturnType<ReturnType<typeof recoveryCommand>["opts"]>) {
   const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command } = options;
   return { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command };
@@ -88,7 +92,8 @@ function beginCommand(ports: CliPorts) {
         body: { ...recoveryOf(options), member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
-      // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
+      // A script gets the warning only after the request was accepted. So a refused script finds only the
+      // problem on standard error, as JSON if it has asked for JSON.
       if (adopts && !isWatched(ports, options)) ports.terminal.err(`${words}\n`);
       if (from === undefined && begun.backup !== undefined)
         printProgress(ports, `${begun.member} is restoring ${begun.backup}`);
@@ -126,7 +131,10 @@ function adoptCommand(ports: CliPorts) {
     });
 }
 
-/** Somebody's temporary copy is no part of a restore's result, which scripts read. */
+/**
+ * Lists the restores without temporary copies. Scripts read a restore's result, and somebody's temporary copy
+ * is no part of that.
+ */
 async function restoresOf(client: Client): Promise<RestoreDocument[]> {
   return (await client.get("/v1/restore")).filter((each) => !each.isTemporary);
 }
@@ -244,7 +252,11 @@ function saidIn(output: string | undefined): readonly string[] {
 const ONE_COPY =
   "It has the only copy of the restored data until another member is cloned: 'guacamole operation list' shows when that is done.";
 
-/** @param formerEpoch the member that is asked may not know yet that it has ended. */
+/**
+ * Waits until the member is the primary and accepts writes.
+ * @param formerEpoch the epoch before the switch. The member that answers may not know yet that this epoch
+ * has ended.
+ */
 async function untilWritable(
   ports: CliPorts,
   client: Client,
@@ -299,7 +311,8 @@ function waitsOf({ writableReason, members, decision }: ClusterDocument): string
 export function renderRestores(all: readonly RestoreDocument[]): string {
   if (all.length === 0) return "No member reports a restore, or data that is kept from one.\n";
   const rows = all.map(({ member, phase, target }) => [member, phase, target]);
-  // Sentences and paths would make every row hundreds of columns wide.
+  // Sentences and paths are printed below the table, because they would make every row hundreds of columns
+  // wide.
   const notes = all.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn, output }) => [
     ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
     ...saidIn(output),

@@ -1,6 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 
-/** `guacamole wal`, for the help and the completion. `main/wal-command.ts` runs the two commands, before any of this is loaded. */
+/**
+ * Declares `guacamole wal` for the help and for shell completion only. `main/wal-command.ts` runs its two
+ * subcommands, before the rest of the command line is loaded.
+ */
 export function walCommand() {
   return new Command("wal")
     .summary("archive or fetch a WAL file; PostgreSQL runs this")

@@ -1,4 +1,7 @@
-/** Exit codes 2, 3 and 4 promise that nothing was changed. No command ends with one of them after a change. */
+/**
+ * Exit codes 2, 3 and 4 promise that nothing was changed. This file replaces them with other exit codes once
+ * a command has made a change.
+ */
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
 const INSTEAD: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
@@ -7,7 +10,9 @@ const INSTEAD: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
   [EXIT.unreachable]: EXIT.unknown,
 };
 
-/** The error of a command that has made a change before. */
+/**
+ * Adjusts the exit code and the message of an error that occurs after the command has already made a change.
+ */
 export function afterChange(error: CliError): CliError {
   const exitCode = INSTEAD[error.exitCode];
   if (exitCode === undefined) return error;
@@ -17,7 +22,10 @@ export function afterChange(error: CliError): CliError {
   return new CliError(exitCode, text, hint, problem, others);
 }
 
-/** Whether a member that accepts this request has changed something. Trials and questions have a body, too. */
+/**
+ * Checks whether a member that accepts this request has changed something. The method alone does not show
+ * that, because dry runs and `POST …/explain` change nothing.
+ */
 export function isChange(method: string, path: string): boolean {
   return (
     method !== "GET" && !(method === "POST" && path.endsWith("/explain")) && !/[?&]dryRun=true/.test(path)

@@ -1,4 +1,8 @@
-/** The question before a change that ends a protection, puts a role out of the poolers, or harms the users of a published table. The member judges the change, so every command has it. */
+/**
+ * Asks the user for confirmation before a change that turns off a protection (such as archiving), locks a
+ * role out of the poolers, or harms the users of a published table. The member detects these consequences, so
+ * the question works for every command.
+ */
 
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
@@ -6,25 +10,34 @@ import { withoutControls } from "./render-table.ts";
 import type { AskOfEnds } from "./typed-client.ts";
 import { isWatched, warnFirst } from "./warn-first.ts";
 
-/** For a command that can put a role out of the poolers, and has no other use for `--yes`. */
+/**
+ * The `--yes` option of a command that can lock a role out of the poolers, and has no other use for `--yes`.
+ */
 export const YES_TO_PUTTING_OUT = [
   "--yes",
   "do not ask on a terminal before this locks a role out of the poolers",
 ] as const;
 
-/** For a command that also checks its names. */
+/**
+ * The `--yes` option of a command that can lock a role out of the poolers, and also asks about unknown names.
+ */
 export const YES_TO_NAMES = [
   "--yes",
   "do not ask on a terminal about an unknown name, or before this locks a role out of the poolers",
 ] as const;
 
-/** For a command that has no other use for `--yes`. */
+/** The `--yes` option of a command that can turn off a protection, and has no other use for `--yes`. */
 export const YES_TO_ENDS = [
   "--yes",
   "do not ask on a terminal before this turns off a data protection, such as archiving",
 ] as const;
 
-/** Undefined: nobody is asked. `--yes` may be meant for something else, so it confirms nothing, and the warning stays. */
+/**
+ * Returns the function that sends a write and, if the member objects to its consequences, asks the user and
+ * sends it again. Returns undefined with `--yes` or without a terminal, in which case nobody is asked.
+ * `--yes` may be meant for another question, so it confirms nothing, and the warning in `guacamole status`
+ * remains.
+ */
 export function askOfEnds(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
@@ -37,7 +50,8 @@ export function askOfEnds(
       if (!(error instanceof CliError) || error.problem?.ends === undefined) throw error;
       const isConfirmed = await askIfMeant(ports, withoutControls(error.message));
       const answer = await send(false);
-      // Only those that were named: if the spec has changed meanwhile, the warning of any other stays.
+      // Only the protections that the user was shown are confirmed. If the spec has changed meanwhile, the
+      // warning about any other protection remains.
       if (isConfirmed && error.problem.ends.length > 0)
         await confirm([...error.problem.ends]).catch((failure) => tellUnconfirmed(ports, failure));
       return answer;
@@ -45,23 +59,33 @@ export function askOfEnds(
   };
 }
 
-/** True: a person has read the words and said yes, which confirms them. False: nobody has objected. @throws {CliError} `refused` */
+/**
+ * Shows a text and asks whether to continue.
+ * @returns true if a person has answered yes, which confirms the text, and false if the input is piped and
+ * nobody has cancelled the countdown.
+ * @throws {CliError} `refused` if the user declines.
+ */
 export async function askIfMeant(ports: CliPorts, words: string): Promise<boolean> {
-  // A pipe has the spec, or the rest of a script, and no answer.
+  // Piped input contains a spec or the rest of a script, not an answer, so a countdown replaces the question.
   if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, words).then(() => false);
   const typed = await ports.readLine(`${words}\nContinue? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return true;
   throw new CliError(EXIT.refused, "Nothing was changed.");
 }
 
-/** Like `warnFirst`, for a command that destroys the only copy of some data: a countdown is no consent to that, so a terminal asks. */
+/**
+ * Like `warnFirst`, but for a command that destroys the only copy of some data. A countdown is not consent to
+ * that, so on a terminal the user must answer a question.
+ */
 export const askFirst: typeof warnFirst = async (ports, options, what, loss = "") => {
   await (isWatched(ports, options)
     ? askIfMeant(ports, `${what}${loss}`)
     : warnFirst(ports, options, what, loss));
 };
 
-/** The change is made, so the command goes on. */
+/**
+ * Reports that the confirmation could not be recorded. The change itself was made, so the command continues.
+ */
 function tellUnconfirmed({ terminal }: CliPorts, error: unknown): void {
   if (!(error instanceof CliError)) throw error;
   terminal.err(`The change is made, but 'guacamole status' may still ask to confirm it: ${error.message}\n`);

@@ -3,16 +3,22 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { COMMITTED, waitUntil, withWait } from "./wait.ts";
 
-/** A healthy primary needs less than a second. */
+/**
+ * How long a command waits for the primary to apply a declaration. A healthy primary needs less than a
+ * second.
+ */
 export const DECLARED_MS_MAX = 15_000;
 
-/** The part of a declared role or database that matters here. */
+/**
+ * The fields of a declared role, database, publication or subscription that show whether the primary has
+ * applied it.
+ */
 export interface DeclaredDocument {
   readonly state: "in-force" | "pending" | "impossible" | "drift" | "unknown";
   readonly reason: string | null;
 }
 
-/** A command that changes a declaration. */
+/** Creates a command that changes a declared object, with the options `--wait` and `--no-wait`. */
 export function declaringCommand(name: string) {
   return withWait(clientCommand(name), "the primary has the change", COMMITTED);
 }
@@ -20,8 +26,9 @@ export function declaringCommand(name: string) {
 /**
  * Waits until the primary matches the declaration.
  *
- * @param noun the command whose `list` shows it.
- * @throws {CliError} `failed` if PostgreSQL refuses it, `unknown` if the primary does not confirm it in time.
+ * @param noun the command whose `list` subcommand shows the object.
+ * @throws {CliError} `failed` if PostgreSQL refuses the change, `unknown` if the primary does not confirm it
+ * in time.
  */
 export async function awaitDeclared<T extends DeclaredDocument>(
   ports: CliPorts,

@@ -1,4 +1,7 @@
-/** Compares the names in a command with those on the primary, so that a mistyped one is noticed before anything is sent. */
+/**
+ * Compares the names in a command with the objects on the primary, so that a mistyped name is noticed before
+ * the change is sent.
+ */
 import { didYouMean } from "../../base/nearest.ts";
 import type { ObjectNames } from "../../cluster/roles/catalog.ts";
 import { askIfMeant } from "./ask-of-ends.ts";
@@ -8,12 +11,13 @@ import { renderLines } from "./render-table.ts";
 import type { Client } from "./typed-client.ts";
 
 /**
- * A name in a command. Its use decides what happens if it is unknown:
+ * A name in a command, with the kind of its object. The first element decides what happens if no such object
+ * exists:
  *
- * - `hint`: the result says so anyway, and only a similar name is worth a word.
- * - `tell`: the command has nothing to do for it, and says so.
- * - `need`: the change would wait for it, so a terminal is asked.
- * - `change`: the command would create it, so a terminal is asked.
+ * - `hint`: The command's result shows that anyway, so a message is printed only if a similar name exists.
+ * - `tell`: The command has nothing to do for this name, and a message says so.
+ * - `need`: The change would wait for the object, so a user on a terminal is asked.
+ * - `change`: The command would create the object, so a user on a terminal is asked.
  */
 export type Named = readonly [
   use: "hint" | "tell" | "need" | "change",
@@ -21,16 +25,21 @@ export type Named = readonly [
   name: string,
 ];
 
-/** The names of optional options, with one use and kind. */
+/**
+ * Builds the entries for the values of options that may be absent or repeated, all with the same use and
+ * kind.
+ */
 export function named(use: Named[0], kind: Named[1], ...names: (string | readonly string[] | undefined)[]) {
   return names.flatMap((each) => each ?? []).map((name): Named => [use, kind, name]);
 }
 
 /**
- * A script is told what a terminal is asked, and goes on. Schemas and extensions are looked for in the database that `all` names.
+ * Checks that the names exist on the primary. Where a user on a terminal would be asked, a script gets the
+ * same text as a message and continues. Schemas and extensions are looked up in the first database among the
+ * names.
  *
- * @returns whether the first one exists. Undefined: the primary does not say.
- * @throws {CliError} `refused` if the answer is no.
+ * @returns whether the first name exists, or undefined if the primary does not report it.
+ * @throws {CliError} `refused` if the user declines to continue.
  */
 export async function checkNames(
   ports: CliPorts,
@@ -40,7 +49,8 @@ export async function checkNames(
 ): Promise<boolean | undefined> {
   const database = all.find(([, kind]) => kind === "database")?.[2];
   const { names } = await client.get("/v1/access/names", { query: { database } }).catch((error: unknown) => {
-    // An earlier release lacks the route. Any other refusal is for the command's own request to report.
+    // An earlier release lacks this route. Any other refusal is ignored too, because the command's own
+    // request will report it.
     if (error instanceof CliError && error.problem !== null) return { names: null };
     throw error;
   });
@@ -63,7 +73,8 @@ export async function checkNames(
   const isDoubtful = found.some(({ use }) => use === "need" || use === "change");
   if (isDoubtful && options.yes !== true && ports.terminal.isInteractive)
     await askIfMeant(ports, words.trimEnd());
-  // After a refusal, standard error must have nothing but the JSON document.
+  // With JSON output the message is held back until the command succeeds, because after a refusal standard
+  // error must contain only the JSON document.
   else if (options.output === "json") ports.tellOnSuccess?.(words);
   else ports.terminal.err(words);
   return all[0] && names?.[all[0][1]]?.includes(all[0][2]);

@@ -1,3 +1,4 @@
+/** The options, the connection and the output that all commands which connect to a member have in common. */
 import { Command, Option } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
 import { askOfEnds } from "./ask-of-ends.ts";
@@ -20,26 +21,26 @@ export interface WaitOptions extends ClientOptions {
   readonly wait: boolean;
 }
 
-/** Options that several commands have. */
+/** The flags and help texts of options that several commands share. */
 export const REASON = ["--reason <text>", "the reason, for the history and the audit trail"] as const;
 export const LINEARIZABLE = [
   "--linearizable",
   "wait until this member knows every committed change",
 ] as const;
 
-/** An option whose value is `yes` or `no`. */
+/** Creates an option whose value is `yes` or `no`. */
 export function yesOrNo<const Flags extends string>(flags: Flags, description: string) {
   return new Option(flags, description).choices(["yes", "no"] as const);
 }
 
-/** `--output` */
+/** Creates the `--output` option. */
 export function outputOption() {
   return new Option("-o, --output <format>", "output format")
     .choices(["table", "json", "yaml"] as const)
     .default("table" as const);
 }
 
-/** A command that connects to a member, with the options for that. */
+/** Creates a command that connects to a member, with the connection options and `--output`. */
 export function clientCommand(name: string) {
   return new Command(name)
     .addOption(outputOption())
@@ -65,7 +66,7 @@ export function clientCommand(name: string) {
     .optionsGroup("Options:");
 }
 
-/** @throws {CliError} if the options name no member. */
+/** Creates the API client for a command. @throws {CliError} if the connection options cannot be used. */
 export async function openClient(
   ports: CliPorts,
   options: ConnectionOptions & { readonly yes?: true | undefined },
@@ -76,7 +77,7 @@ export async function openClient(
   return new Client(transport, () => ports.newId(), ports.interrupted, ask);
 }
 
-/** The whole action of a simple command: connects, asks, and prints the answer. */
+/** The complete action of a simple command: it connects, sends a request, and prints the answer. */
 export async function askAndPrint<T>(
   ports: CliPorts,
   options: ClientOptions,
@@ -96,7 +97,7 @@ export function printResult<T>(
   ports.terminal.out(formatResult(format, value, render));
 }
 
-/** The result in the chosen format, with a line break at the end. */
+/** Returns the result in the chosen format, with a line break at the end. */
 export function formatResult<T>(format: OutputFormat, value: T, render: (value: T) => string): string {
   if (format === "json") return `${JSON.stringify(value, null, 2)}\n`;
   if (format === "yaml") return stringify(value);

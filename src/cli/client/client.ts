@@ -1,3 +1,7 @@
+/**
+ * The command line's HTTP transport: deadlines, failover between endpoints, and the mapping of failures to
+ * exit codes.
+ */
 import { isAway, Patience } from "../../api/http/away.ts";
 import { KEEP_PROTECTIONS } from "../../api/http/keep-protections.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
@@ -8,33 +12,42 @@ import { isChange } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
-/** Reads are answered from memory, so a longer silence means that nothing answers. */
+/** Reads are answered from memory, so a member that takes longer than this is considered unresponsive. */
 const READ_DEADLINE_MS = 5_000;
-/** The whole spec can have megabytes, which take a busy host seconds to describe. */
+/** The spec can have a size of megabytes, and a busy host needs seconds to describe it. */
 const SPEC_DEADLINE_MS = 20_000;
-/** Backups are listed in their storage, which the member waits for: 20 seconds at most. */
+/** To list backups the member reads their storage, and waits up to 20 seconds for it. */
 const BACKUPS_DEADLINE_MS = 30_000;
-/** Longer than the API's own deadline for a write, so that its answer arrives. */
+/** This is longer than the API's own deadline for a write, so that the API's answer arrives first. */
 const WRITE_DEADLINE_MS = 20_000;
-/** The state is copied before the first byte of its backup is sent. */
+/** A backup of the cluster state copies the state before it sends its first byte. */
 const STREAM_DEADLINE_MS = 120_000;
-/** How long every member may be away. One that restarts, or is busy, is back sooner. */
+/**
+ * How long a request is repeated while the members answer that they are starting. A member that restarts or
+ * is busy recovers sooner.
+ */
 const AWAY_MS = 3_000;
-/** Many times the largest spec. */
+/** The limit on a response's size, which is many times the size of the largest spec. */
 const BYTES_MAX = 256 * 1024 * 1024;
 
 export interface WriteOptions {
   readonly idempotencyKey?: string | undefined;
-  /** The ETag of the version that the change is made for. */
+  /** The ETag of the version on which the change is based. */
   readonly ifMatch?: string | undefined;
-  /** The reason, for the history and the audit trail. Absent: the connection's. */
+  /** The reason, for the history and the audit trail. If absent, the connection's reason is used. */
   readonly reason?: string | undefined;
   readonly deadlineMs?: number | undefined;
-  /** See `KEEP_PROTECTIONS`. Members of earlier releases ignore it. */
+  /**
+   * If true, the member refuses a change with harmful consequences, so that the user can be asked first (see
+   * `KEEP_PROTECTIONS`). Members of earlier releases ignore it.
+   */
   readonly keepsProtections?: boolean;
 }
 
-/** Sends requests to the first endpoint that answers, each with a deadline. Commands use it through `Client`. */
+/**
+ * Sends each request, with a deadline, to the first endpoint that answers. Commands use this class through
+ * `Client`.
+ */
 export class ApiClient {
   readonly #connection: Connection;
   readonly #onChange: (() => void) | undefined;
@@ -91,13 +104,18 @@ export class ApiClient {
     });
     const notice = answer.headers.get("x-notice");
     const unescaped = (_all: string, code: string) => String.fromCharCode(Number.parseInt(code, 16));
-    // Whoever sends it again without the header was asked, and has read the notice.
+    // `keepsProtections` is false only when a request is repeated after the user was asked, and the user has
+    // then read the notice already.
     if (notice !== null && options.keepsProtections !== false)
       this.#onNotice?.(notice.replace(/\\u([0-9a-f]{4})/g, unescaped));
     return readAnswer<T>(answer);
   }
 
-  /** Reads a file, or Server-Sent Events. Only the start of the answer has a deadline. @throws {CliError} */
+  /**
+   * Opens a streamed response, such as a file or Server-Sent Events. Only the start of the response has a
+   * deadline.
+   * @throws {CliError}
+   */
   async stream(
     path: string,
     signal: AbortSignal,
@@ -127,7 +145,8 @@ export class ApiClient {
         failures.push(`${targetName(target)}: ${why.replace(cause, explainFailure(answer.error))}`);
         isAllUntrusted &&= kind === "untrusted";
         mayHaveArrived ||= kind !== "untrusted" && kind !== "unreached" && method !== "GET";
-        // A write that may have arrived is only repeated elsewhere if a repetition is harmless.
+        // A write that may have arrived is sent to the next endpoint only if its Idempotency-Key makes the
+        // repetition harmless.
         if (mayHaveArrived && request.isRepeatable !== true) break;
         continue;
       }
@@ -137,7 +156,8 @@ export class ApiClient {
       }
       const problem = explainProblem(answer.value);
       if (problem.problem?.isPartlyDone === true) this.#onChange?.();
-      // This member may refuse the request just because the one before has carried it out.
+      // This member may refuse the request only because an earlier endpoint has already carried it out, so
+      // the result is unknown.
       if (mayHaveArrived && problem.exitCode === EXIT.refused) {
         failures.push(`${targetName(target)}: ${problem.message}`);
         break;
@@ -186,7 +206,10 @@ interface Outgoing extends Pick<HttpRequest, "deadlineMs" | "body" | "headers" |
   readonly isRepeatable?: boolean;
 }
 
-/** No member redirects, so the member is not reached, and whoever answered may have passed the request on. */
+/**
+ * Turns a redirect into a failure. Members never redirect, so something else has answered, and it may have
+ * passed the request on.
+ */
 function unlessRedirected(answer: Result<HttpAnswer, HttpFailure>): Result<HttpAnswer, HttpFailure> {
   if (!answer.ok || answer.value.status < 300 || answer.value.status >= 400) return answer;
   const cause = `HTTP ${answer.value.status}, and redirects are not followed`;
@@ -197,7 +220,7 @@ function explainProblem({ status, text }: HttpAnswer): CliError {
   const said = jsonObjectIn<ProblemDocument>(text);
   const problem = said !== null && "code" in said && "detail" in said ? said : null;
   const exitCode = exitCodeOf(status);
-  // A request that is far too large gets 413 from the runtime, without a problem document.
+  // The runtime rejects a request that is far too large with status 413, and without a problem document.
   if (problem === null && status === 413)
     return new CliError(exitCode, "The request is too large for a member (HTTP 413); nothing was changed.");
   if (problem === null)
@@ -205,17 +228,20 @@ function explainProblem({ status, text }: HttpAnswer): CliError {
   return new CliError(exitCode, problem.detail, problem.hint ?? null, problem, otherFaults(problem));
 }
 
-/** A terminal has no room for more. */
+/** The maximum number of further errors that are printed, so that they fit on a terminal. */
 const FAULTS_SHOWN = 20;
 
-/** The message has the first error and the number of others. All of them are needed to correct a file. */
+/**
+ * Returns one line for each validation error after the first. The problem's message has only the first error
+ * and the number of the others, but correcting a file takes all of them.
+ */
 function otherFaults({ errors = [] }: ProblemDocument): readonly string[] {
   const others = errors.slice(1).map(({ field, message }) => `${field}: ${message}`);
   const hidden = others.length - FAULTS_SHOWN;
   return [...others.slice(0, FAULTS_SHOWN), ...(hidden > 0 ? [`and ${hidden} more: --output json`] : [])];
 }
 
-/** @throws {CliError} */
+/** Parses the JSON of a response. @throws {CliError} if the response is not JSON, or is nested too deeply. */
 function readAnswer<T>({ text }: HttpAnswer): T {
   try {
     return parseJson(text) as T;

@@ -1,3 +1,7 @@
+/**
+ * Determines which members a command connects to, and with which credentials, from its options, the
+ * environment and the user's clusters.toml.
+ */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { hiddenCharacter, plainValue } from "../../base/plain-text.ts";
@@ -5,7 +9,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readCertificates, readText } from "./read-text.ts";
 
-/** The file's keys, with the options that they replace. */
+/** The keys of an entry in clusters.toml, each with the command-line option for which it provides a value. */
 const KEYS = {
   endpoint: "endpoint",
   token: "token",
@@ -14,7 +18,7 @@ const KEYS = {
   "client-key": "clientKey",
 } as const;
 
-/** The addresses of a cluster, and the credentials. */
+/** One entry of clusters.toml: a cluster's endpoints and the credentials for it. */
 interface NamedCluster {
   readonly endpoint: readonly string[];
   readonly token?: string;
@@ -32,15 +36,15 @@ export type Target =
       readonly kind: "https";
       readonly origin: string;
       readonly caPem: string | null;
-      /** The client certificate (PEM). Absent: none. */
+      /** The client certificate and its key, in PEM. Absent if none is used. */
       readonly shown?: { readonly cert: string; readonly key: string };
     };
 
 export interface Connection {
-  /** Tried in this order. Never empty. */
+  /** The targets, in the order in which they are tried. The list is never empty. */
   readonly targets: readonly Target[];
   readonly token: string | null;
-  /** The reason for changes (GUACAMOLE_REASON). Absent: none. */
+  /** The default reason for changes, from GUACAMOLE_REASON. Absent if that is not set. */
   readonly reason?: string;
 }
 
@@ -94,7 +98,10 @@ export async function resolveConnection(ports: CliPorts, given: ConnectionOption
   return { ...asked, targets: [{ kind: "unix", path: await findSocket(ports, options) }] };
 }
 
-/** Takes missing options from the cluster's entry in clusters.toml. @throws {CliError} */
+/**
+ * Fills in missing options from the cluster's entry in clusters.toml, if a cluster is named.
+ * @throws {CliError}
+ */
 async function withCluster(
   ports: CliPorts,
   options: ConnectionOptions,
@@ -110,7 +117,10 @@ async function withCluster(
   return { ...(await namedCluster(ports, name)), ...Object.fromEntries(defined) };
 }
 
-/** That of the member on this host. @throws {CliError} for a configuration that cannot be used. */
+/**
+ * Returns the path of the API socket of the member on this host.
+ * @throws {CliError} for a configuration that cannot be used.
+ */
 export async function findSocket(ports: CliPorts, options: ConnectionOptions): Promise<string> {
   if (options.socket !== undefined) return options.socket;
   if (options.config !== undefined) {
@@ -124,13 +134,19 @@ export async function findSocket(ports: CliPorts, options: ConnectionOptions): P
   return USUAL_SOCKETS.find((path) => existsSync(path)) ?? first;
 }
 
-/** Removes the line ends that an environment file from Windows adds. */
+/**
+ * Returns the GUACAMOLE_* variables without surrounding whitespace, such as the line ends that an environment
+ * file from Windows adds.
+ */
 function plainEnvironment(env: CliPorts["env"]): CliPorts["env"] {
   const ours = Object.entries(env).filter(([name]) => name.startsWith("GUACAMOLE_"));
   return Object.fromEntries(ours.map(([name, text]) => [name, text && plainValue(text)]));
 }
 
-/** Removes what was copied along with the token. @throws {CliError} for characters that no token has. */
+/**
+ * Removes the whitespace that was copied along with a token.
+ * @throws {CliError} if the token has a character that no token contains.
+ */
 export function plainToken(text: string): string {
   const token = plainValue(text);
   const strange = /[^\x21-\x7e]/u.exec(token);
@@ -143,7 +159,7 @@ export function plainToken(text: string): string {
   );
 }
 
-/** Null: no client certificate was given. */
+/** Reads the client certificate and its key. Returns null if neither was given. */
 async function clientCertificate(
   certificateFile: string | undefined,
   keyFile: string | undefined,
@@ -157,7 +173,10 @@ async function clientCertificate(
   };
 }
 
-/** `host:port`, `host` (port 8008) or `https://host:port`. Never `http`, which would send the token in clear. */
+/**
+ * Converts `host:port`, `host` (port 8008) or `https://host:port` to an HTTPS origin. `http` is refused,
+ * because it would send the token unencrypted.
+ */
 export function parseEndpoint(typed: string): string {
   const text = plainValue(typed);
   const withScheme = text.includes("://") ? text : `https://${text}`;
@@ -171,14 +190,15 @@ export function parseEndpoint(typed: string): string {
   return `https://${url.hostname}:${isPortGiven ? url.port || "443" : "8008"}`;
 }
 
-/** The target's name in messages. */
+/** Returns the target's name for messages. */
 export function targetName(target: Target): string {
   return target.kind === "unix" ? target.path : target.origin;
 }
 
-// Reads a cluster's entry in the user's clusters.toml.
-
-/** @throws {CliError} */
+/**
+ * Reads a cluster's entry in the user's clusters.toml.
+ * @throws {CliError} if the file cannot be read, or the entry is missing or invalid.
+ */
 export async function namedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
   const read = await ports.readClusters();
   if (!read.ok)
@@ -194,7 +214,7 @@ export async function namedCluster(ports: CliPorts, name: string): Promise<Named
     const texts = key === "endpoint" && Array.isArray(value) ? value : [value];
     const fault = faultIn(key, texts);
     if (fault !== null) throw new CliError(EXIT.usage, `${path}: ${key} of [${name}] ${fault}`);
-    // Paths are relative to this file, wherever the command runs.
+    // Paths are relative to the directory of clusters.toml, not to the working directory.
     const plain = FILES.has(key) ? resolve(dirname(path), String(value)) : value;
     return [KEYS[key as keyof typeof KEYS], key === "endpoint" ? texts : plain] as const;
   });
@@ -208,7 +228,7 @@ export async function namedCluster(ports: CliPorts, name: string): Promise<Named
   return { endpoint, ...others };
 }
 
-/** Null: the value is valid. */
+/** Returns what is wrong with a key of an entry or with its values, or null if they are valid. */
 function faultIn(key: string, texts: readonly unknown[]): string | null {
   if (!(key in KEYS)) return `is unknown: the keys are ${Object.keys(KEYS).join(", ")}`;
   return texts.every((each) => typeof each === "string" && each !== "") ? null : "must be text";

@@ -14,14 +14,14 @@ export const EXIT = {
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
-/** Ends a command with a message on stderr and an exit code. */
+/** An error that ends a command with a message on stderr and an exit code. */
 export class CliError extends Error {
   override readonly name = "CliError";
   readonly exitCode: ExitCode;
   readonly hint: string | null;
-  /** The API's problem document, if there is one. */
+  /** The API's problem document, or null if the error has none. */
   readonly problem: ProblemDocument | null;
-  /** Further errors, one line each. The message has the first. */
+  /** Further error messages, one line each. The first error is in `message`. */
   readonly others: readonly string[];
 
   constructor(
@@ -39,7 +39,7 @@ export class CliError extends Error {
   }
 }
 
-/** Whether a member has answered with the problem that has this code. */
+/** Checks whether the error is a member's answer with this problem code. */
 export function isProblem(error: unknown, code: string): boolean {
   return error instanceof CliError && error.problem?.code === code;
 }

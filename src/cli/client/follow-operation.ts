@@ -1,3 +1,4 @@
+/** Polls a long-running operation until it finishes, and prints its progress. */
 import { nameOfOperation, resultOfOperation } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { printResult, type WaitOptions } from "./client-command.ts";
@@ -8,14 +9,18 @@ import type { Client } from "./typed-client.ts";
 import { pause } from "./wait.ts";
 
 const POLL_MS = 250;
-/** Longer than an election or the restart of a member takes. */
+/**
+ * How long the command keeps polling while no member is reachable. This is longer than an election or the
+ * restart of a member takes.
+ */
 const SILENCE_MS_MAX = 30_000;
 
 /**
- * Follows an operation to its end: on a terminal with one changing line, otherwise with one line per step. Ctrl-C
- * ends only the output, not the operation.
+ * Polls an operation until it finishes, and prints its progress: on a terminal with a status line that is
+ * redrawn, otherwise with one line per step. Ctrl-C stops only the output, not the operation.
  *
- * @throws {CliError} `failed` if the operation failed, `unknown` if its end was not seen.
+ * @throws {CliError} `failed` if the operation failed, `unknown` if the command stopped polling before the
+ * operation finished.
  */
 export async function followOperation(
   ports: CliPorts,
@@ -59,7 +64,8 @@ export async function finishOperation(
 ): Promise<void> {
   if (!options.wait) return printResult(ports, options.output, begun, renderOperation);
   const ended = await followOperation(ports, client, begun);
-  // Only the answer that begins an operation has its price.
+  // Only the answer that starts an operation reports its impact (`price`), so the field is copied from that
+  // answer.
   printResult(ports, options.output, { ...ended, price: begun.price }, () => `${resultOfOperation(ended)}\n`);
 }
 
@@ -98,14 +104,15 @@ function createProgress({ terminal }: CliPorts): { show(operation: OperationDocu
   }
   return {
     show(operation) {
-      // A new line in the log is more precise than the phase.
+      // A new line in the operation's log is more precise than the phase, so the phase is printed only if the
+      // log has no new line.
       const hasNews = showLog(operation);
       const line = operation.status === "running" ? operation.phase : lastLine;
       if (line !== lastLine && !hasNews) terminal.err(`${line}\n`);
       lastLine = line;
     },
     end() {
-      // Every line has been printed already.
+      // Without a terminal there is no status line to clear.
     },
   };
 }

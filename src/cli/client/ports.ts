@@ -13,59 +13,81 @@ export interface CliPorts {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly terminal: Terminal;
   readonly clock: Clock;
-  /** Aborted by Ctrl-C. Ends `--watch` and `--follow`. */
+  /** Aborted by Ctrl-C, which stops `--watch` and `--follow`. */
   readonly interrupted: AbortSignal;
   /**
-   * Aborted when the reader of standard output has ended, like `head`. Called by commands that print until they are
-   * stopped.
+   * Returns a signal that is aborted when the program that reads standard output, such as `head`, has exited.
+   * Commands that print until they are stopped call this.
    */
   readerGone(): AbortSignal;
-  /** Told of each change that the command makes. `runCommandLine` supplies it, for the exit code. */
+  /**
+   * Called for each change that the command makes. `runCommandLine` supplies the callback, because some exit
+   * codes promise that nothing was changed.
+   */
   readonly onChange?: () => void;
-  /** Keeps words for standard error until the command has succeeded. `runCommandLine` supplies it. */
+  /**
+   * Queues text for standard error, which is printed only if the command succeeds. `runCommandLine` supplies
+   * the callback.
+   */
   readonly tellOnSuccess?: (words: string) => void;
-  /** A new UUID, for an Idempotency-Key. */
+  /** Returns a new UUID, for an Idempotency-Key. */
   newId(): string;
-  /** Path of the API's Unix socket, from a member's configuration file. */
+  /** Reads a member's configuration file, and returns the path of the API's Unix socket. */
   socketPathOf(configPath: string): Promise<Result<string, string>>;
-  /** The user's file with several clusters. */
+  /** Reads the user's `clusters.toml`, which has the addresses and credentials of several clusters. */
   readClusters(): Promise<Result<ClustersFile, string>>;
-  /** The form of a spec file. It comes with the API's libraries, which other commands do not wait for. */
+  /**
+   * Loads the schema and validation of a spec file. They need the API's libraries, so they are loaded on
+   * demand, and other commands do not wait for those libraries.
+   */
   specForm(): Promise<SpecForm>;
-  /** Asks a question on the terminal. Null: the input has ended. */
+  /** Asks a question on the terminal. Returns null at the end of the input. */
   readLine(question: string): Promise<string | null>;
-  /** The same, without showing the answer. */
+  /** Like `readLine`, but does not echo the answer. */
   readSecret(question: string): Promise<string | null>;
-  /** Asks for a new secret. On a terminal it asks twice. */
+  /** Asks for a new secret, twice on a terminal. */
   readNewSecret(question: string): Promise<string | null>;
   /**
-   * Resolves when Enter is pressed on the terminal, or when the signal is aborted. Consumes no input that was typed
-   * for others.
+   * Resolves when Enter is pressed on the terminal, or when the signal is aborted. If standard input is no
+   * terminal, nothing is read, because the input may be meant for another program.
    */
   enterPressed(until: AbortSignal): Promise<void>;
-  /** Opens a text in the user's editor. Null: the editor failed. */
+  /** Opens a text in the user's editor, and returns the edited text. Returns null if the editor failed. */
   edit(text: string): Promise<string | null>;
-  /** Creates a certificate request for a key; `presentKeyPem` null: for a new key. @throws for an invalid key. */
+  /**
+   * Creates a certificate signing request.
+   * @param presentKeyPem the existing private key, or null to generate a new key.
+   * @throws if the key is invalid.
+   */
   certificateRequest(
     commonName: string,
     presentKeyPem: string | null,
   ): Promise<{ readonly privateKeyPem: string; readonly csrPem: string }>;
-  /** The offline tools. */
+  /** The tools of `guacamole recover`, which work on this host's files without a running member. */
   readonly recover: RecoverPorts;
-  /** Checks whether a member can run on this host. Changes nothing. `configPath` null: the default. */
+  /**
+   * Checks whether a member can run on this host, and changes nothing. If `configPath` is null, the default
+   * configuration file is used.
+   */
   examineHost(configPath: string | null): Promise<readonly HostFinding[]>;
-  /** This host's files for a support bundle. `configPath` null: the default. Null: no member is set up here. */
+  /**
+   * Reads this host's files for a support bundle. If `configPath` is null, the default configuration file is
+   * used. Returns null if no member is set up on this host.
+   */
   readHostFiles(configPath: string | null): Promise<MemberFiles | null>;
-  /** Makes this host's PostgreSQL a plain one. `configPath` null: the default. */
+  /**
+   * Releases this host's PostgreSQL from guacamole's management. If `configPath` is null, the default
+   * configuration file is used.
+   */
   release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
-  /** Ends this host's PgBouncer. `configPath` null: the default. */
+  /** Stops this host's PgBouncer. If `configPath` is null, the default configuration file is used. */
   stopPooler(configPath: string | null): Promise<Result<{ readonly wasRunning: boolean }, string>>;
-  /** The orderly end of this host. `cancel` tells whether there was one. */
+  /** The orderly shutdown of this host. `cancel` returns whether a shutdown had been started. */
   readonly shutdown: {
     run(request: ShutdownRequest): Promise<ShutdownOutcome>;
     cancel(host: HostToEnd): Promise<Result<boolean, string>>;
   };
-  /** These resolve with the process's exit code. */
+  /** This method and the next three resolve with the process's exit code. */
   accessLocally(options: LocalAccessOptions): Promise<number>;
   run(options: RunOptions): Promise<number>;
   supervise(options: SuperviseOptions): Promise<number>;
@@ -78,65 +100,76 @@ export interface ClustersFile {
   readonly clusters: Readonly<Record<string, unknown>>;
 }
 
-/** Superuser access on this host, without a member. */
+/** The options for superuser access on this host, which works without a running member. */
 export interface LocalAccessOptions {
-  /** Null: the default configuration. */
+  /** The configuration file, or null for the default one. */
   readonly configPath: string | null;
   readonly reason: string;
-  /** Null: the name of the system user. */
+  /** The name of the person who asks for access. If null, the name of the system user is used. */
   readonly who: string | null;
-  /** If PostgreSQL is stopped, it may be started as a standby. */
+  /** Whether a stopped PostgreSQL may be started as a standby. */
   readonly mayStart: boolean;
   /** Arguments for psql. */
   readonly arguments: readonly string[];
 }
 
 export interface HostToEnd {
-  /** Null: the default configuration. */
+  /** The configuration file, or null for the default one. */
   readonly configPath: string | null;
-  /** Null: the configuration names it. */
+  /** The path of the supervisor's socket. If null, the path is taken from the configuration. */
   readonly supervisorSocket: string | null;
 }
 
 export interface ShutdownRequest extends HostToEnd {
   readonly withinMs: number;
+  /**
+   * The time limit for running transactions. If undefined, the supervisor derives the limit from `withinMs`.
+   */
   readonly drainMs: number | undefined;
+  /** Whether the member and the supervisor are stopped, too (`--final`). */
   readonly isFinal: boolean;
-  /** Gets a sentence for each wait. */
+  /** Called with each progress message, which says what the shutdown is waiting for. */
   readonly tell: (sentence: string) => void;
 }
 
-/** `older`: the supervisor knows no such end. */
+/**
+ * The result of a shutdown. `older` means that the supervisor is of an older release, which does not support
+ * an orderly shutdown.
+ */
 export type ShutdownOutcome =
   | { readonly kind: "done" | "usage" | "unreachable" | "failed" | "unknown"; readonly text: string }
   | { readonly kind: "older" };
 
 export interface RunOptions {
-  /** Null: the default configuration. */
+  /** The configuration file, or null for the default one. */
   readonly configPath: string | null;
 }
 
 export interface SuperviseOptions {
   readonly socketPath: string;
   readonly dataDir: string;
-  /** Null: searched in the usual places. */
+  /** The directory of PostgreSQL's programs. If null, the usual directories are searched. */
   readonly binDir: string | null;
-  /** The supervisor is the entry point of a container, which ends together with it. */
+  /** Whether the supervisor is the entry point of a container, which stops when the supervisor exits. */
   readonly isContainer: boolean;
   readonly stopSeconds: number;
   readonly watchdog: { readonly mode: string; readonly device: string };
-  /** Replaces a supervisor of another release. */
+  /** Whether this supervisor replaces a running one of another release or with other settings. */
   readonly isReplacement: boolean;
 }
 
 export interface DemoOptions {
+  /** Whether the cluster keeps running after the demo (`--keep`). */
   readonly isKept: boolean;
-  /** Prints lines instead of a live table. */
+  /** Whether the demo prints plain lines instead of a live table. */
   readonly isPlain: boolean;
-  /** How long the write load runs between the two failures. */
+  /** How long the write load runs before, between and after the two failures. */
   readonly seconds: number;
-  /** The directory of PostgreSQL's programs. Null: searched in the usual places. */
+  /** The directory of PostgreSQL's programs. If null, the usual directories are searched. */
   readonly binDir: string | null;
-  /** PgBouncer's program. Null: searched in the usual places, and done without if there is none. */
+  /**
+   * The path of PgBouncer. If null, the usual directories are searched, and the demo runs without poolers if
+   * PgBouncer is not found.
+   */
   readonly pgbouncer: string | null;
 }

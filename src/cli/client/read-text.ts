@@ -7,13 +7,18 @@ import { decodeText } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 
-/** Far more than any configuration, list of rules or bundle of certificates needs. */
+/**
+ * The default limit for an input, which is far more than any configuration, list of rules or bundle of
+ * certificates needs.
+ */
 export const TEXT_BYTES_MAX = 1024 * 1024;
 
 const PIPE = "standard input";
 const CHUNK_BYTES = 64 * 1024;
 
-/** The error is a sentence that starts with the file's name. */
+/**
+ * Reads a text file of at most `bytesMax` bytes. The error is a sentence that starts with the file's name.
+ */
 export function readTextFile(path: string, bytesMax = TEXT_BYTES_MAX): Result<string, string> {
   const bytes = readBytes(path, bytesMax);
   return bytes.ok ? decoded(bytes.value, path) : bytes;
@@ -26,19 +31,22 @@ export async function readText(file: string, bytesMax = TEXT_BYTES_MAX): Promise
   return text.value;
 }
 
-/** The certificates in a PEM file, without anything else. @throws {CliError} */
+/** Returns the certificates in a PEM file, without the file's other contents. @throws {CliError} */
 export async function readCertificates(file: string): Promise<string> {
   const certificates = certificatesIn(await readText(file));
   if (!certificates.ok) throw new CliError(EXIT.usage, `${nameOfFile(file)} ${certificates.error}`);
   return certificates.value.join("");
 }
 
-/** The first line of standard input: a password or a token from another program. @throws {CliError} */
+/**
+ * Reads the first line of standard input, which is a password or a token from another program.
+ * @throws {CliError}
+ */
 export async function readPipedLine(): Promise<string> {
   return (await readText("-")).split("\n")[0] ?? "";
 }
 
-/** The file's name in messages. */
+/** Returns the name by which messages refer to the file. */
 export function nameOfFile(file: string): string {
   return file === "-" ? PIPE : file;
 }
@@ -54,7 +62,7 @@ async function readPipe(bytesMax: number): Promise<Result<string, string>> {
   return decoded(Buffer.concat(chunks), PIPE);
 }
 
-/** Reads in parts, because the size of a pipe or device is unknown. */
+/** Reads a file in chunks, because the size of a pipe or device is not known in advance. */
 function readBytes(path: string, bytesMax: number): Result<Uint8Array, string> {
   const chunks: Uint8Array[] = [];
   let [file, length]: [number | null, number] = [null, 0];

@@ -1,10 +1,10 @@
-/** Long operations on a terminal. */
+/** Renders long-running operations for a terminal. */
 
 import { renderProgress } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { withoutControls } from "./render-table.ts";
 
-/** An operation with its log. */
+/** Renders an operation with its log. */
 export function renderOperation(operation: OperationDocument): string {
   const head = `${operation.kind} of ${operation.member}: ${operation.status}, ${operation.phase} (operation ${operation.id}, by ${operation.by})`;
   const log = operation.log.map(({ at, message }) => `  ${at}  ${message}`);
@@ -12,7 +12,7 @@ export function renderOperation(operation: OperationDocument): string {
   return `${[head, ...log, ...members].map(withoutControls).join("\n")}\n`;
 }
 
-/** The present step of an operation in one line. */
+/** Renders the current step of an operation in one line. */
 export function renderOperationProgress(operation: OperationDocument): string {
   const work = operation.work.map(({ member, work }) =>
     [member, work.kind, work.phase, renderProgress(work)].filter((each) => each !== "").join(" "),

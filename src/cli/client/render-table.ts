@@ -19,7 +19,8 @@ const PLAIN = {
 };
 
 /**
- * A table without lines, which `awk` can read, too. Ends with a line break, and has no blanks at the ends of lines.
+ * Renders a table without borders, which `awk` can read, too. The text ends with a line break, and no line
+ * has trailing spaces.
  */
 export function renderTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const table = new Table({
@@ -35,19 +36,20 @@ export function renderTable(head: readonly string[], rows: readonly (readonly st
     .join("\n")}\n`;
 }
 
-/** A column that can be left out if the terminal is too narrow. */
+/** A table column, which may be omitted if the terminal is too narrow. */
 export interface Column<Row> {
   readonly head: string;
   readonly text: (row: Row) => string;
-  /** The column with the highest number is left out first. Absent: it always stays. */
+  /** Columns are omitted in descending order of this number. If absent, the column is never omitted. */
   readonly leftOut?: number;
 }
 
 /**
- * A table that fits the width, if leaving columns out is enough. A line below names those columns.
+ * Renders a table, and omits columns until the table fits the width or no further column may be omitted. A
+ * note below the table names the omitted columns.
  *
- * @param widthMax the terminal's width in columns. Null: no limit, for files and programs.
- * @param where the end of a sentence that says where all columns are shown.
+ * @param widthMax the terminal's width in columns. Null means no limit, for files and programs.
+ * @param where the command or option that shows all columns. It completes the sentence "To see them: …".
  */
 export function renderFitting<Row>(
   columns: readonly Column<Row>[],
@@ -75,17 +77,17 @@ export function renderFitting<Row>(
   return `${table}\nThe terminal is too narrow for: ${missing.join(", ")}.\nTo see them: ${where}.\n`;
 }
 
-/** The width of the longest line, in columns. */
+/** Returns the width of the longest line, in terminal columns. */
 export function widthOf(table: string): number {
   return Math.max(...table.split("\n").map((line) => Bun.stringWidth(line)));
 }
 
-/** Lines with text from a server, each with a line break. */
+/** Renders lines that contain text from a server: each without control characters, and with a line break. */
 export function renderLines(lines: readonly string[]): string {
   return lines.map((line) => `${withoutControls(line)}\n`).join("");
 }
 
-/** Text from a server must not control the terminal. */
+/** Replaces control characters by spaces, because text from a server must not control the terminal. */
 export function withoutControls(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it removes.
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, " ");

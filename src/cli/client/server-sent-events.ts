@@ -1,11 +1,12 @@
-/** A Server-Sent Event. */
 export interface ServerSentEvent {
   readonly id: string | null;
   readonly name: string | null;
   readonly data: string;
 }
 
-/** Splits a stream into events. Skips comments and retry times. Ends with the stream. */
+/**
+ * Splits a stream into Server-Sent Events, until the stream ends. Comments and `retry` fields are skipped.
+ */
 export async function* readServerSentEvents(
   stream: ReadableStream<Uint8Array>,
 ): AsyncGenerator<ServerSentEvent> {

@@ -16,7 +16,10 @@ import type { ApiClient, WriteOptions } from "./client.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { readServerSentEvents } from "./server-sent-events.ts";
 
-/** For a change that every member's PostgreSQL tries first, which takes time. */
+/**
+ * The deadline for a slow request, such as a change that every member's PostgreSQL validates before it is
+ * committed.
+ */
 export const TRIAL_DEADLINE_MS = 45_000;
 
 type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -25,15 +28,19 @@ type ContractOf<M extends Method, P extends string> = Contracts[`${M} ${P}` & ke
 type Answer<M extends Method, P extends string> = Promise<ContractOf<M, P>["answer"]>;
 
 interface Write {
-  /** The generation of the spec that the change is made for. */
+  /** The generation of the spec on which the change is based. It is sent as `If-Match`. */
   readonly ifMatch?: number | undefined;
-  /** For the history and the audit trail. Absent: the connection's. */
+  /**
+   * The reason for the change, for the history and the audit trail. If absent, the connection's reason
+   * (`GUACAMOLE_REASON`) is used.
+   */
   readonly reason?: string | undefined;
 }
 
 /**
- * A write gets a new Idempotency-Key, with which it is repeated on another member if its answer is lost. Where the
- * endpoint takes no key, a repetition could make a second token, so the caller has to pass `takesKey: false`.
+ * A write gets a new Idempotency-Key, with which it is retried on another member if its answer is lost. If
+ * the endpoint takes no key, a retry could take effect twice, for example by creating a second token, so the
+ * caller has to pass `takesKey: false`.
  */
 type Key<TakesKey> = TakesKey extends true ? { readonly takesKey?: never } : { readonly takesKey: false };
 
@@ -41,7 +48,7 @@ type Request<M extends Method, C extends Contract> = RequestParts<C> & {
   readonly deadlineMs?: number;
 } & (M extends "GET" ? unknown : Write & Key<C["takesKey"]>);
 
-/** The request can be left out if it needs nothing. */
+/** The arguments after the path. The request may be omitted if it has no required field. */
 type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, P>>> = NoInfer<
   Record<never, never> extends R ? [request?: R] : [request: R]
 >;
@@ -51,21 +58,34 @@ interface AnyRequest extends Write, AnyParts {
   readonly takesKey?: false;
 }
 
-/** Sends a write. If it would end a protection, the member refuses it first, and it is sent again after the answer. @throws {CliError} */
+/**
+ * Sends a write, and asks the user before a harmful one:
+ * 1. The write is sent with `keepsProtections`, so the member refuses it if it would turn off a protection.
+ * 2. After such a refusal the user is asked, and the write is sent again without that flag.
+ * 3. If the user has said yes, `confirm` records that the protections were turned off on purpose.
+ *
+ * @throws {CliError}
+ */
 export type AskOfEnds = (
   send: (keepsProtections: boolean) => Promise<unknown>,
   confirm: (subjects: Protection[]) => Promise<unknown>,
 ) => Promise<unknown>;
 
-/** Each request throws `CliError` if no member answers it, or if it is refused. */
+/**
+ * The typed client of the API. Each request throws `CliError` if no member answers, or if the request is
+ * refused.
+ */
 export class Client {
-  /** For downloads, which have no types. */
+  /** The underlying HTTP client, for downloads, which have no types. */
   readonly transport: ApiClient;
   readonly #newKey: () => string;
   readonly #interrupted: AbortSignal | undefined;
   readonly #askOfEnds: AskOfEnds | undefined;
 
-  /** @param interrupted after Ctrl-C no further write is sent, whichever wait it has ended. */
+  /**
+   * @param interrupted is aborted by Ctrl-C. After that no further write is sent, no matter which wait was
+   * interrupted.
+   */
   constructor(transport: ApiClient, newKey: () => string, interrupted?: AbortSignal, askOfEnds?: AskOfEnds) {
     this.#askOfEnds = askOfEnds;
     this.#interrupted = interrupted;
@@ -104,7 +124,7 @@ export class Client {
     return this.#write(request, (options) => this.transport.delete(targetOf(path, request), options));
   }
 
-  /** Opens the stream of the events after this id. */
+  /** Opens the stream of the events that follow the event with the id `after`. */
   async events(after: number, signal: AbortSignal): Promise<AsyncIterable<EventDocument>> {
     const headers = {
       accept: "text/event-stream",
@@ -132,7 +152,10 @@ export class Client {
   }
 }
 
-/** Puts a value from a person's file or command line into a request as it is. The API checks it, and names its faults. */
+/**
+ * Casts a value from a user's file or command line, so that it can go into a request unchecked. The API
+ * validates the value, and reports what is wrong with it.
+ */
 export function checkedByServer<T = never>(value: unknown): T {
   return value as T;
 }

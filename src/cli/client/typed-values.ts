@@ -5,7 +5,10 @@ import { parseDuration } from "../../base/duration.ts";
 import type { Result } from "../../base/result.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 
-/** Whole seconds. @throws {InvalidArgumentError} */
+/**
+ * Parses a duration that must be a whole number of seconds, and returns the seconds.
+ * @throws {InvalidArgumentError}
+ */
 export function seconds(text: string): number {
   const durationMs = orInvalid(parseDuration(text));
   if (durationMs % 1_000 !== 0) throw new InvalidArgumentError("Must be whole seconds.");
@@ -13,18 +16,20 @@ export function seconds(text: string): number {
 }
 
 /**
- * The same, but a number without a unit counts as seconds, because the option's name says so. @throws
- * {InvalidArgumentError}
+ * Like `seconds`, but also accepts a number without a unit as seconds, for options whose help names that
+ * unit.
+ * @throws {InvalidArgumentError}
  */
 export function secondsOrCount(text: string): number {
   return /^\d{1,7}$/.test(text) ? Number(text) : seconds(text);
 }
 
-/** From this number on a value without a unit counts as milliseconds, as in release 0.2.0. */
+/** The smallest positive number without a unit that is accepted as milliseconds, as in release 0.2.0. */
 const PLAINLY_MS = 500;
 
 /**
- * Milliseconds, also without a unit. Small numbers need a unit, because they were probably meant as seconds.
+ * Parses a duration into milliseconds. A number without a unit means milliseconds, but a small positive
+ * number needs a unit, because it was probably meant as seconds.
  *
  * @throws {InvalidArgumentError}
  */
@@ -47,27 +52,30 @@ export function wholeNumber(text: string): number {
   return Number(text);
 }
 
-/** A generation, or a number of versions. @throws {InvalidArgumentError} */
+/**
+ * Parses a positive integer, such as a generation of the spec or a number of versions.
+ * @throws {InvalidArgumentError}
+ */
 export function numberFromOne(text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
   return value;
 }
 
-/** For an option that can be repeated. */
+/** Collects the values of an option that can be repeated. */
 export function collect(value: string, previous: readonly string[] | undefined): readonly string[] {
   return [...(previous ?? []), value];
 }
 
-/** Names separated by commas. */
+/** Parses names that are separated by commas. */
 export function list(text: string): readonly string[] {
   return text.split(",").filter((name) => name !== "");
 }
 
 /**
- * Names with values.
+ * Parses `name=value` texts into a record.
  *
- * @param missing the value if none is given; without it each name needs one.
+ * @param missing the value of a name that is given without one. If undefined, each name needs a value.
  * @throws {CliError}
  */
 export function pairs(
@@ -84,11 +92,16 @@ export function pairs(
   return Object.fromEntries(entries);
 }
 
+/** Returns a record that maps each name to the same value. */
 export function each<T>(names: readonly string[] = [], value: T): Readonly<Record<string, T>> {
   return Object.fromEntries(names.map((name) => [name, value]));
 }
 
-/** Parameters by name, in lower case like in PostgreSQL. @throws {CliError} */
+/**
+ * Merges `--set` and `--reset` into one record, in which a parameter to reset has the value null. The names
+ * in `set` are converted to lower case, as PostgreSQL ignores their case. The names in `reset` stay as typed.
+ * @throws {CliError}
+ */
 export function settings(
   set: readonly string[] | undefined,
   reset: readonly string[] | undefined,
@@ -97,7 +110,7 @@ export function settings(
   return { ...Object.fromEntries(entries), ...each(reset, null) };
 }
 
-/** The fields that were given: without undefined ones and without empty maps. */
+/** Returns the fields that the user has given, that is, without undefined values and empty records. */
 export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
   const isGiven = (value: unknown) =>
     value !== undefined && !(value?.constructor === Object && Object.keys(value).length === 0);
@@ -106,7 +119,7 @@ export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T
   };
 }
 
-/** Whether no field is given. */
+/** Checks whether every field is undefined. */
 export function isEmpty(fields: object): boolean {
   return Object.values(fields).every((value) => value === undefined);
 }
@@ -116,7 +129,7 @@ export function requireChange(change: object, hint: string): void {
   if (isEmpty(change)) throw new CliError(EXIT.usage, "name something to change", hint);
 }
 
-/** An empty text removes a value. */
+/** Converts an empty text to null, with which a request removes a value. */
 export function emptyAsNull(text: string | undefined): string | null | undefined {
   return text === "" ? null : text;
 }

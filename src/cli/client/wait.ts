@@ -3,10 +3,13 @@ import type { CliPorts } from "./ports.ts";
 
 const POLL_MS = 200;
 
-/** When most commands return with `--no-wait`. */
+/** The help text that says when most commands return with `--no-wait`. */
 export const COMMITTED = "the change is committed";
 
-/** Adds `--wait`, the default, and `--no-wait`. The texts end their help: "wait until …" and "return once …". */
+/**
+ * Adds the options `--wait`, which is the default, and `--no-wait`. `until` and `once` complete their help
+ * texts "wait until …" and "return once …".
+ */
 export function withWait<Args extends unknown[], Options extends OptionValues>(
   command: Command<Args, Options>,
   until = "it has finished",
@@ -15,7 +18,10 @@ export function withWait<Args extends unknown[], Options extends OptionValues>(
   return command.option("--wait", `wait until ${until}`, true).option("--no-wait", `return once ${once}`);
 }
 
-/** Polls until the answer is final. Returns the last answer, also after `msMax` or Ctrl-C. */
+/**
+ * Polls `read` until the answer is final, `msMax` has passed, or Ctrl-C is pressed. Returns the last answer
+ * in each case.
+ */
 export async function waitUntil<T>(
   ports: CliPorts,
   msMax: number,
@@ -29,12 +35,15 @@ export async function waitUntil<T>(
   }
 }
 
-/** For commands that print until they are stopped: they also end when their reader does. */
+/**
+ * Returns ports whose `interrupted` is also aborted when the reader of standard output exits. It is for
+ * commands that print until they are stopped.
+ */
 export function untilNobodyReads(ports: CliPorts): CliPorts {
   return { ...ports, interrupted: AbortSignal.any([ports.interrupted, ports.readerGone()]) };
 }
 
-/** Returns false after Ctrl-C. */
+/** Sleeps for the duration. Returns false if Ctrl-C was pressed before or during the sleep. */
 export async function pause(ports: CliPorts, durationMs: number): Promise<boolean> {
   if (ports.interrupted.aborted) return false;
   try {

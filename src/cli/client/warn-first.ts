@@ -1,3 +1,4 @@
+/** Warns before a disruptive command, and gives a user at a terminal a few seconds to cancel it. */
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { pause } from "./wait.ts";
@@ -10,18 +11,19 @@ export const YES = [
   "start immediately: on a terminal, skip the question or the five seconds to cancel",
 ] as const;
 
-/** A person can still cancel. */
+/** Checks whether the user gets a chance to cancel: the command runs on a terminal, and without `--yes`. */
 export function isWatched({ terminal }: CliPorts, options: { readonly yes?: true | undefined }): boolean {
   return options.yes !== true && terminal.isInteractive;
 }
 
 /**
- * Announces a disruptive command on a terminal, and waits so that it can be stopped. Scripts do not
- * wait.
+ * Announces a disruptive command on a terminal, and waits so that the user can cancel it. In a script, and
+ * with `--yes`, there is no wait.
  *
- * @param what whole sentences.
- * @param loss a sentence that scripts get too, after a space. Empty: none.
- * @throws {CliError} `refused` after Ctrl-C: nothing was sent.
+ * @param what the announcement, in whole sentences.
+ * @param loss a sentence on what is lost, with a leading space, or an empty text. It is printed in scripts,
+ * too.
+ * @throws {CliError} `refused` after Ctrl-C. No request has been sent then.
  */
 export async function warnFirst(
   ports: CliPorts,

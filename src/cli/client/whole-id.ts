@@ -1,10 +1,11 @@
 import { CliError, EXIT } from "./exit-code.ts";
 
 /**
- * The id that starts with the typed text. An operation wins over its steps, whose ids begin with its own: a restart over its switchover.
+ * Expands a prefix to the one id that starts with it. An operation is preferred to its steps, whose ids start
+ * with the operation's id: a restart is preferred to its switchover.
  *
  * @param where the command that lists the ids.
- * @throws {CliError} for none, and for more than one.
+ * @throws {CliError} if no id matches, or more than one.
  */
 export function wholeId(typed: string, ids: readonly string[], where: string): string {
   if (ids.includes(typed)) return typed;

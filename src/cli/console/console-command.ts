@@ -4,7 +4,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** `guacamole console` */
+/** Defines `guacamole console`. */
 export function consoleCommand(ports: CliPorts) {
   return clientCommand("console")
     .summary("print a sign-in link for the web console")
@@ -64,7 +64,7 @@ function renderNote({ member, scope }: LinkDocument): string {
   ].join("\n");
 }
 
-/** @throws {CliError} */
+/** Rethrows an error, with an explanation if the member's release has no console. @throws {CliError} */
 function explainOlder(error: unknown): never {
   if (!isProblem(error, "path-unknown")) throw error;
   throw new CliError(

@@ -1,3 +1,4 @@
+/** The commands `guacamole history`, `guacamole explain` and `guacamole failover`. */
 import { Command } from "@commander-js/extra-typings";
 import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
 import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
@@ -75,7 +76,10 @@ interface Hypothesis {
   readonly zone?: string | undefined;
 }
 
-/** The members whose loss is explained, from all options. @throws {CliError} if the options contradict each other. */
+/**
+ * Combines `--if`, `--lost` and `--zone` into the members and the zone whose loss is to be predicted.
+ * @throws {CliError} if `--if` names no member, or the options name more than one zone.
+ */
 function hypothesisOf(options: Hypothesis) {
   const words = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
   const parts = words
@@ -108,9 +112,12 @@ function zoneOf(part: string): string {
 }
 
 const REPLACES = "This replaces the primary. Its sessions end, and writes wait for the new primary.";
-/** The member answers this from its memory. */
+/** The deadline for reading the cluster's status. It is short because the member answers from its memory. */
 const STATUS_DEADLINE_MS = 1_000;
-/** A primary that has just begun to hang still counts as writable, and its failover must not wait for it. */
+/**
+ * The deadline for reading the impact. A primary that has just started to hang is still reported as writable,
+ * and its failover must not wait for it.
+ */
 const IMPACT_DEADLINE_MS = 1_500;
 
 /** `guacamole failover` */
@@ -135,7 +142,7 @@ export function failoverCommand(ports: CliPorts) {
       const to = oneName(member, options.to);
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
-      // A person who typed a member's name needs no extra question.
+      // An operator who has confirmed the loss by typing the member's name is not warned a second time.
       const token = acceptLoss === true ? await confirmedLoss(ports, client) : acceptLoss;
       const impact = acceptLoss === undefined ? await impactOnWritable(client, to) : null;
       if (impact !== null) await askFirst(ports, options, impact.trimEnd());
@@ -145,7 +152,8 @@ export function failoverCommand(ports: CliPorts) {
         .catch((error: unknown) => {
           throw withOffer(error);
         });
-      // A script that is refused finds only the problem on standard error, as JSON if it has asked for that.
+      // A script gets the impact only after the request has succeeded. After a refusal its standard error
+      // thus contains only the problem, as JSON if the script asked for JSON.
       if (impact !== null && !isWatched(ports, options)) ports.terminal.err(impact);
       printResult(
         ports,
@@ -157,10 +165,14 @@ export function failoverCommand(ports: CliPorts) {
     });
 }
 
-/** The impact of replacing a primary that works. Null: it is not known to accept writes, so no server is asked. */
+/**
+ * Renders the impact of replacing a primary that still accepts writes.
+ * @returns null if the primary is not known to accept writes. No PostgreSQL server is queried in that case.
+ */
 async function impactOnWritable(client: Client, to: string | undefined): Promise<string | null> {
   const cluster = await client.get("/v1/cluster", { deadlineMs: STATUS_DEADLINE_MS }).catch((error) => {
-    // The failover's own request has more patience, and reports what is wrong.
+    // The error is ignored, because the failover request itself has a longer deadline and reports what is
+    // wrong.
     if (error instanceof CliError) return null;
     throw error;
   });
@@ -168,13 +180,14 @@ async function impactOnWritable(client: Client, to: string | undefined): Promise
   const price = await readPrice(client, { members: to }, IMPACT_DEADLINE_MS);
   return renderLines([
     `The primary ${cluster.reign?.primary} accepts writes. ${REPLACES}`,
-    // The other sentences are about a switchover's downtime and its pause of the poolers.
+    // Only risks and losses are shown. The other sentences describe a switchover's downtime and its pause of
+    // the poolers, which do not apply to a failover.
     ...("losses" in price ? [...(price.risks ?? []), ...price.losses] : price.sentences),
     "For a planned change, with a clean shutdown, use 'guacamole switchover'.",
   ]);
 }
 
-/** Adds the loss that a person could accept to the refusal's text. */
+/** If a refusal includes a loss that the operator could accept, adds that offer to the error's hint. */
 function withOffer(error: unknown): unknown {
   if (!(error instanceof CliError)) return error;
   const { exitCode, message, hint, problem } = error;
@@ -185,8 +198,9 @@ function withOffer(error: unknown): unknown {
 }
 
 /**
- * Shows which commits would be lost, and asks for confirmation. @throws {CliError} if no loss can be accepted, or
- * there is no terminal.
+ * Shows which commits would be lost, and asks for confirmation.
+ * @returns the token that accepts the loss.
+ * @throws {CliError} if no loss can be accepted, there is no terminal, or the operator does not confirm.
  */
 async function confirmedLoss(ports: CliPorts, client: Client): Promise<string> {
   const { lossOffer, sentence, wayOut } = await client.get("/v1/explain");
@@ -210,7 +224,10 @@ async function confirmedLoss(ports: CliPorts, client: Client): Promise<string> {
   return token;
 }
 
-/** The worst thing first: stopped writes, or else the warnings, which come sorted. Each is followed by what can be done. */
+/**
+ * Renders an explanation with the worst problem first: that writes have stopped, or else the warnings, which
+ * the API has already sorted. Each problem is followed by its remedy.
+ */
 export function renderExplanation(explanation: ExplanationDocument): string {
   const { lost, sentence, wayOut, passedOver, cohort, successor, leader, lossOffer } = explanation;
   const isAsked = lost.length > 0;
@@ -250,7 +267,9 @@ export function renderExplanation(explanation: ExplanationDocument): string {
   return `${text}\n${renderTable(["if lost", "then"], rows)}`;
 }
 
-/** A member of an older release tells no price, but some of its parts. */
+/**
+ * Members of older releases send no `price`, so the losses are derived from `unlogged` and `consumersLost`.
+ */
 function lossesByOlder({ unlogged, consumersLost = [] }: ExplanationDocument): readonly string[] {
   if (unlogged === undefined) return [];
   const slots = consumersLost.flatMap(({ member, slots: names }) =>
@@ -260,7 +279,7 @@ function lossesByOlder({ unlogged, consumersLost = [] }: ExplanationDocument): r
   return [...wordLosses(parts), ...wordUnknown(parts)];
 }
 
-/** The loss that a person could accept, and the command for it. */
+/** Renders the loss that an operator could accept, and the command that accepts it. */
 function renderLossOffer(offer: LossOfferDocument): readonly string[] {
   const { member, position, wouldLose, token, expiresAt } = offer;
   return [

@@ -1,3 +1,4 @@
+/** The commands `guacamole topology`, `guacamole pause` and `guacamole resume`. */
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type {
   PausesDocument,
@@ -18,7 +19,8 @@ import { renderTags } from "../members/render-members.ts";
 
 /** `guacamole topology` */
 export function topologyCommand(ports: CliPorts) {
-  // The group has no options, because it would take those of its subcommands.
+  // The parent command declares no options, because it would consume the options that are meant for its
+  // subcommands.
   return new Command("topology")
     .summary("replication mode, synchronous standbys, cascading replication and failover settings")
     .description(
@@ -36,7 +38,10 @@ function showCommand(ports: CliPorts) {
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/topology"), renderTopology));
 }
 
-/** `set` with its options, whose types `changeOf` uses. */
+/**
+ * Builds the command `topology set` without its action, so that `changeOf` can derive the types of the
+ * options from it.
+ */
 function setOptions() {
   return clientCommand("set")
     .summary("change the replication mode, the topology and failover settings")
@@ -173,11 +178,15 @@ function setCommand(ports: CliPorts) {
 
 const IN_FORCE_MS_MAX = 20_000;
 
+/** Returns how many standbys must acknowledge each commit by the configured replication mode. */
 function copiesOf({ durability }: TopologyDocument): number {
   return durability.mode === "async" ? 0 : durability.synchronousStandbys;
 }
 
-/** Whether commits wait for as many standbys as are wanted and stream. */
+/**
+ * Checks whether the replication mode is in effect: no change is in progress, and commits wait for as many
+ * standbys as are configured, or for all eligible standbys that stream from the primary if those are fewer.
+ */
 function isInForce(topology: TopologyDocument): boolean {
   const { primary, cohort, members, isChanging } = topology;
   if (cohort === null) return true;
@@ -188,15 +197,17 @@ function isInForce(topology: TopologyDocument): boolean {
 }
 
 /**
- * Before a safer setting is in force a failover may lose commits, and the primary may still hold a lease.
+ * Waits until a safer replication mode is in effect. Until then a failover may lose commits, and the primary
+ * may still hold a lease.
  *
- * @throws {CliError} `unknown` if it is not in force in time.
+ * @throws {CliError} `unknown` if the mode is not in effect in time.
  */
 async function untilCommitsWait(ports: CliPorts, client: Client): Promise<TopologyDocument> {
   const seen = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/topology"), isInForce);
   const { cohort, durability, isChanging } = seen;
   const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
-  // A slow standby is rightly not waited for then, and the answer shows that.
+  // With `degrade` it is correct that commits do not wait for a slow standby, and the printed topology shows
+  // that.
   if (isInForce(seen) || (mayDegrade && isChanging !== true && !ports.interrupted.aborted)) return seen;
   throw new CliError(
     EXIT.unknown,
@@ -209,7 +220,7 @@ type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
 
 type Delays = NonNullable<TopologyChange["delays"]>;
 
-/** `m4=4h`, added to those before it. */
+/** Parses one `--apply-delay` value such as `m4=4h`, and adds it to the earlier values of the option. */
 function applyDelay(text: string, before: Delays = {}): Delays {
   const [, standby, duration = ""] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
   if (standby === undefined) throw new InvalidArgumentError("Must be STANDBY=DURATION, such as m4=4h.");
@@ -219,14 +230,20 @@ function applyDelay(text: string, before: Delays = {}): Delays {
   return { ...before, [standby]: { ms: ms.value } };
 }
 
-/** Streams end after two minutes of silence, whatever is set here. */
+/**
+ * Parses `--patience`, the heartbeat timeout. The value is limited because replication connections close
+ * after two minutes of silence, whatever the heartbeat timeout is.
+ */
 function patience(text: string): number {
   const ms = milliseconds(text);
   if (ms < 1_000 || ms > 60_000) throw new InvalidArgumentError("Must be from 1s to 1m, such as 10s.");
   return ms;
 }
 
-/** Commander takes no null from a parser. */
+/**
+ * Parses `--return-after`. The value `never` stays a string, because Commander does not accept null from a
+ * parser.
+ */
 function returnAfter(text: string): number | "never" {
   if (text === "never") return text;
   const ms = parseDuration(text);
@@ -234,7 +251,7 @@ function returnAfter(text: string): number | "never" {
   return ms.value;
 }
 
-/** `m4=m3`, added to those before it. */
+/** Parses one `--upstream` value such as `m4=m3`, and adds it to the earlier values of the option. */
 function upstream(text: string, before: Record<string, string | null> = {}): Record<string, string | null> {
   const [, standby, followed] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
   if (standby === undefined || followed === undefined)
@@ -336,7 +353,7 @@ function renderTopology(topology: TopologyDocument): string {
       : []),
     `disks      stalled if a test fsync takes ${renderDuration(failover.diskStallMs)}`,
     `timing     heartbeat timeout ${renderDuration(timing.suspectMs)}, lease ${renderDuration(timing.leaseMs)}, Raft heartbeat interval ${renderDuration(timing.heartbeatMs)}, Raft election after ${renderDuration(timing.electionMsMin)} to ${renderDuration(timing.electionMsMax)}`,
-    // Absent in the answer of an older release.
+    // A member of an older release does not send `cloneRateMax`.
     ...(topology.cloneRateMax == null
       ? []
       : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
@@ -376,7 +393,7 @@ function renderPlacement({
 
 type ShownMember = TopologyDocument["members"][number];
 
-/** Each member below the one that it follows. */
+/** Orders the members as a tree, in which each member is listed below its upstream. */
 function inTree(
   members: readonly ShownMember[],
 ): readonly { readonly member: ShownMember; readonly depth: number }[] {
@@ -389,12 +406,15 @@ function inTree(
           .filter((member) => isBelow(member, name))
           .flatMap((member) => [{ member, depth }, ...below(member.name, depth + 1)]);
   const shown = below(null, 0);
-  // For a moment two members can follow each other.
+  // Two members can briefly stream from each other. The tree does not reach them, so they are appended.
   const left = members.filter((member) => !shown.some((each) => each.member === member));
   return [...shown, ...left.map((member) => ({ member, depth: 0 }))];
 }
 
-/** Its present upstream, and the configured one if that differs. Members of older releases do not send the latter. */
+/**
+ * Renders a member's present upstream, followed by the configured upstream if that differs. For a delayed
+ * standby it renders the delay instead. Members of older releases do not send `configuredUpstream`.
+ */
 function renderUpstream({
   follows,
   upstream,

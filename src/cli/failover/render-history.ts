@@ -13,9 +13,10 @@ import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { type Column, renderFitting, renderTable, withoutControls } from "../client/render-table.ts";
 
 /**
- * All changes of the primary, one row each.
+ * Renders all changes of primary as a table, with one row for each change.
  *
- * @param widthMax the terminal's width in columns. Null: no terminal, so every column is printed.
+ * @param widthMax the terminal's width in columns. Null if the output is not a terminal, in which case every
+ * column is printed.
  */
 export function renderFailovers(
   failovers: readonly FailoverDocument[],
@@ -48,12 +49,16 @@ function lossInBrief(failover: FailoverDocument): string {
   return renderLost(failover).length === 0 ? "none" : "no commits";
 }
 
-/** With the longest label, and a duration of a day behind the bar, a line has 80 columns. */
+/**
+ * The width of a step's bar. With the longest label and a duration of a day after the bar, a line is 80
+ * columns wide.
+ */
 const BAR_WIDTH = 30;
 
 /**
- * One change of the primary as a timeline, with a bar for each step. The steps until writes are acknowledged share
- * one scale. Later ones have their own, because a slow rejoin would flatten the others.
+ * Renders one change of primary in detail, with a bar for each step. The steps until commits are acknowledged
+ * again share one scale. Later steps are not drawn to that scale, because a slow rejoin would make the other
+ * bars too short to read.
  */
 export function renderFailover(failover: FailoverDocument): string {
   const { number, kind, from, to, reason, reasonText, at, by } = failover;

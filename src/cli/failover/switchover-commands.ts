@@ -1,3 +1,4 @@
+/** The commands `guacamole switchover` and `guacamole hooks`. */
 import type { HooksDocument } from "../../api/members/member-documents.ts";
 import type { ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
@@ -11,7 +12,10 @@ import { YES } from "../client/warn-first.ts";
 import { renderScheduled } from "../status/render-status.ts";
 import { DRY_RUN, renderPrice, sendPriced } from "./tell-price.ts";
 
-/** A hook on the primary's host may take its time before the switchover starts. */
+/**
+ * The request's deadline is long because the hook `before-switchover` on the primary's host may run before
+ * the switchover starts.
+ */
 const HOOKED_DEADLINE_MS = 40_000;
 
 /** `guacamole switchover` */
@@ -53,7 +57,9 @@ export function switchoverCommand(ports: CliPorts) {
       let { interrupt } = options;
       if (options.ifHere === true) {
         const { reign, freshness, members } = await client.get("/v1/cluster");
-        // The host stops in any case. A member of an older release knows neither poolers nor this field.
+        // With `--if-here` the host stops in any case, so open transactions are interrupted. The field
+        // `interrupt` is sent only if a member reports a pooler, because a member of an older release knows
+        // neither poolers nor that field.
         if (options.at === undefined && members.some(({ pooler }) => pooler !== undefined)) interrupt = true;
         if (reign?.primary !== freshness.answeredBy) {
           const found = { primary: reign?.primary ?? null };
@@ -73,7 +79,8 @@ export function switchoverCommand(ports: CliPorts) {
         client.post(path, { query, body: { to, zone, at, interrupt }, deadlineMs: HOOKED_DEADLINE_MS });
       const whom = to ?? (zone === undefined ? "another member" : `a member in zone ${zone}`);
       const what = at === undefined ? `This makes ${whom} primary.` : null;
-      // A host that stops waits for no look, so its script gets the price with the answer.
+      // A host that is shutting down must not wait for an impact lookup, so its script gets the impact with
+      // the switchover's response.
       const isHurried =
         options.ifHere === true &&
         options.dryRun !== true &&
@@ -93,7 +100,10 @@ interface ZoneOptions {
   readonly preferredZone?: true | undefined;
 }
 
-/** The zone that is asked for, and the primary's name if it is there. @throws {CliError} if there is no preferred zone. */
+/**
+ * Returns the zone that the options request, and the primary's name if the primary is already in that zone.
+ * @throws {CliError} if `--preferred-zone` is given and the cluster has no preferred zone.
+ */
 async function wantedZone(
   client: Client,
   wanted: ZoneOptions,
@@ -113,14 +123,20 @@ async function wantedZone(
   return primary?.tags.zone === zone ? { zone, primaryThere: primary.name } : { zone };
 }
 
-/** The new primary, from the argument or the option. @throws {CliError} if they name two. */
+/**
+ * Returns the name of the new primary, from the argument or from the option.
+ * @throws {CliError} if the argument and the option name different members.
+ */
 export function oneName(argument: string | undefined, option: string | undefined): string | undefined {
   if (argument !== undefined && option !== undefined && argument !== option)
     throw new CliError(EXIT.usage, `Two members are named, ${argument} and ${option}. Name one.`);
   return argument ?? option;
 }
 
-/** @throws {CliError} if the options contradict each other. */
+/**
+ * Checks that the options request only one action and at most one target.
+ * @throws {CliError} if the options contradict each other.
+ */
 function requireOneAction(
   wanted: ZoneOptions & {
     readonly to?: string | undefined;

@@ -1,4 +1,7 @@
-/** The price of a planned change on the command line: before the change, or in place of it. */
+/**
+ * Shows the impact of a planned change on the command line: before the change, or instead of it with
+ * `--dry-run`.
+ */
 import type { PriceDocument } from "../../api/http/price-document.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import type { RequestParts } from "../../api/server/typed-request.ts";
@@ -17,14 +20,21 @@ export const DRY_RUN = [
 
 type Asked = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
 
-/** Longer than a member waits for the facts. */
+/**
+ * The deadline for reading the impact. It is longer than the time for which a member waits for the underlying
+ * facts.
+ */
 const LOOK_DEADLINE_MS = 5_000;
 
 export function renderPrice({ sentences }: Pick<PriceDocument, "sentences">): string {
   return renderLines(sentences);
 }
 
-/** A member of an older release cannot tell it, and that holds no change up. @throws {CliError} if a named member does not exist. */
+/**
+ * Asks the API for the impact of a change. A member of an older release cannot report the impact, and that
+ * must not block the change, so a failed request yields a sentence that says the impact is unknown.
+ * @throws {CliError} if a named member does not exist.
+ */
 export async function readPrice(
   client: Client,
   query: Asked,
@@ -33,7 +43,8 @@ export async function readPrice(
   try {
     return await client.get("/v1/price", { query, deadlineMs });
   } catch (error) {
-    // A change of an unknown member would be refused in the same words, so it must not be announced.
+    // A change that names an unknown member would be refused with the same error, so the change must not be
+    // announced first.
     if (!(error instanceof CliError) || error.problem?.code === "member-unknown") throw error;
     return {
       isLoss: false,
@@ -45,10 +56,12 @@ export async function readPrice(
 }
 
 /**
- * Prints the price on standard error. A terminal asks before rows or slots are lost; scripts are never asked.
+ * Prints the impact on standard error. On a terminal the user is asked to confirm a change that loses rows or
+ * slots. Scripts are never asked.
  *
- * @param what whole sentences, which a terminal leaves time to read. Null: the change is only scheduled.
- * @throws {CliError} `refused` if the person does not want it.
+ * @param what the announcement of the change in whole sentences, after which a terminal gives the user time
+ * to cancel. Null if the change is only being scheduled.
+ * @throws {CliError} `refused` if the user declines.
  */
 export async function tellPrice(
   ports: CliPorts,
@@ -61,10 +74,14 @@ export async function tellPrice(
   await (price.isLoss ? askIfMeant(ports, words.trimEnd()) : warnFirst(ports, {}, words.trimEnd()));
 }
 
-/** From this feature level on every member refuses a dry run that it does not have. */
+/** From this feature level on, every member refuses a dry run that it does not support. */
 const DRY_RUN_LEVEL = 6;
 
-/** @throws {CliError} `refused` if the request could reach a member that would make the change. */
+/**
+ * Checks that a dry run is safe to send.
+ * @throws {CliError} `refused` if the request could reach an old member that would ignore `dryRun` and really
+ * make the change.
+ */
 export async function requireDryRuns(client: Client): Promise<void> {
   if ((await client.get("/v1/consensus")).featureLevel >= DRY_RUN_LEVEL) return;
   throw new CliError(
@@ -75,13 +92,18 @@ export async function requireDryRuns(client: Client): Promise<void> {
 }
 
 interface Priced<Answer> {
+  /** The announcement of the change, in whole sentences. Null if the change is only being scheduled. */
   readonly what: string | null;
+  /** The query with which the change's impact is looked up. */
   readonly asked: Asked;
-  /** Sends the request with this query. */
+  /** Sends the change's request with the given query parameters. */
   readonly send: (query: { readonly dryRun?: true }) => Promise<Answer>;
 }
 
-/** Tells the price, and sends the request. @returns null after `--dry-run`, whose result is printed. */
+/**
+ * Shows the impact of a change, and then sends its request.
+ * @returns the response, or null after `--dry-run`, whose result this function prints.
+ */
 export async function sendPriced<Answer extends { readonly price?: PriceDocument }>(
   ports: CliPorts,
   client: Client,

@@ -1,4 +1,4 @@
-/** Shared by the commands for single rules of pg_hba.conf and single entries of pg_ident.conf. */
+/** The parts that the commands for single `pg_hba.conf` rules and single `pg_ident.conf` entries share. */
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
@@ -11,11 +11,11 @@ import { isEmpty } from "../client/typed-values.ts";
 import { COMMITTED, withWait } from "../client/wait.ts";
 import { type ChangeOptions, showChanged } from "./show-rules.ts";
 
-/** The rules, or the entries of the maps. */
+/** The words and API calls for one of the two lists: the rules, or the map entries. */
 export interface ItemList {
-  /** What messages call an item. */
+  /** The word for an item in help texts. */
   readonly noun: string;
-  /** The same with its article. */
+  /** The word for an item with its indefinite article, such as "an entry". */
   readonly one: string;
   readonly move: (
     client: Client,
@@ -24,23 +24,23 @@ export interface ItemList {
     body: ReturnType<typeof placeIn>,
   ) => Promise<HbaDocument>;
   readonly remove: (client: Client, item: string, options: ChangeOptions) => Promise<HbaDocument>;
-  /** The first words of its commands. */
+  /** The words with which the list's commands start, such as `guacamole hba map`. */
   readonly command: string;
-  /** Why people move an item. */
+  /** A phrase for the help text on what the order of the items means. */
   readonly whyOrder: string;
-  /** The name of an item in examples. */
+  /** An item name to use in the examples. */
   readonly named: string;
 }
 
 export const HOW =
   "PostgreSQL on each reachable member validates the whole list first; if one rejects it, nothing changes anywhere. Concurrent changes by others are kept.";
 
-/** The help for the argument that names an item. */
+/** Returns the help text on how to identify an item. */
 export function whichOf({ one }: ItemList): string {
   return `Identify it by its name, or by its number in 'guacamole hba show'. Numbers shift when ${one} is added or removed: --generation refuses the change if that happened.`;
 }
 
-/** The options of every change of a single item. */
+/** Creates a command with the options that every change of a single item has. */
 export function changing(name: string) {
   const command = clientCommand(name)
     .option("--dry-run", "validate the change on every member, and change nothing")
@@ -49,7 +49,7 @@ export function changing(name: string) {
   return withWait(command, "every reachable member has applied it", COMMITTED);
 }
 
-/** The same, with the options for the item's place. */
+/** Creates a command like `changing`, with additional options for the item's position. */
 export function placing(name: string) {
   return changing(name)
     .option("--before <item>", "place it before this one, by name or number", reference)
@@ -57,7 +57,7 @@ export function placing(name: string) {
     .option("--at <number>", "place it at this number", whole);
 }
 
-/** `move` */
+/** Builds the subcommand `move` for a list. */
 export function moveCommand(ports: CliPorts, list: ItemList) {
   const { noun, one, command, whyOrder, named } = list;
   return placing("move")
@@ -77,7 +77,7 @@ export function moveCommand(ports: CliPorts, list: ItemList) {
     });
 }
 
-/** `remove` */
+/** Builds the subcommand `remove` for a list. */
 export function removeCommand(ports: CliPorts, list: ItemList) {
   const { noun, one, command, named } = list;
   return changing("remove")
@@ -94,7 +94,7 @@ export function removeCommand(ports: CliPorts, list: ItemList) {
     });
 }
 
-/** The parts of a request that the options of `changing` give. */
+/** Converts `--dry-run` and `--generation` into the options of an API request. */
 export function writing({ dryRun, generation }: ChangeOptions) {
   return { query: { dryRun }, ifMatch: generation };
 }
@@ -105,7 +105,10 @@ interface Place {
   readonly after?: string | undefined;
 }
 
-/** @throws {CliError} `usage` for more than one place. */
+/**
+ * Returns the position that `--at`, `--before` or `--after` gives.
+ * @throws {CliError} `usage` if more than one of them is given.
+ */
 export function placeIn({ at, before, after }: Place) {
   if ([at, before, after].filter((each) => each !== undefined).length > 1)
     throw new CliError(EXIT.usage, "--before, --after and --at cannot be combined");

@@ -17,7 +17,7 @@ import { renderHba, showChanged } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba";
 
-/** `guacamole hba` */
+/** Builds the command `guacamole hba`. */
 export function hbaCommand(ports: CliPorts) {
   return new Command("hba")
     .summary("manage the pg_hba.conf rules of all members")
@@ -50,7 +50,7 @@ function showCommand(ports: CliPorts) {
     });
 }
 
-/** The options of every change. */
+/** Creates a command that changes the rules, with the option to wait until the members have applied them. */
 function changing(name: string) {
   return withWait(clientCommand(name), "every reachable member has applied them", COMMITTED);
 }
@@ -87,8 +87,9 @@ function setCommand(ports: CliPorts) {
 }
 
 /**
- * Reads the new rules. An empty file is refused, because it is usually the output of a command that failed. @throws
- * {CliError}
+ * Reads the new rules from `--file` or `--none`. A file without rules is refused, because that is usually the
+ * output of a command that failed.
+ * @throws {CliError}
  */
 async function rulesIn(options: {
   readonly file?: string | undefined;
@@ -108,7 +109,10 @@ async function rulesIn(options: {
   );
 }
 
-/** The API's errors name the field with a file's text. People get the file's name, programs the field's. */
+/**
+ * Replaces the request fields `text` and `identText` in an API error's messages with the names of the files
+ * that they were read from. The problem document, which programs get, keeps the field names.
+ */
 function withFileNames(error: unknown, files: Readonly<Record<string, string | undefined>>): unknown {
   if (!(error instanceof CliError)) return error;
   const named = (text: string) =>

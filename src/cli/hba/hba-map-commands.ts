@@ -36,7 +36,7 @@ const ENTRIES: ItemList = {
 
 const LINE = `An entry is a line of pg_ident.conf: the map (rules name it as map=krb), the system user, and the role. A system user that begins with a slash is a regular expression, and \\1 is its first group: put quotes around both.`;
 
-/** `guacamole hba map` */
+/** Builds the command `guacamole hba map`. */
 export function hbaMapCommand(ports: CliPorts) {
   return new Command("map")
     .summary("manage the user name maps of pg_ident.conf")
@@ -89,7 +89,10 @@ function changeCommand(ports: CliPorts) {
     });
 }
 
-/** @throws {CliError} `usage` unless the words are one valid line. */
+/**
+ * Parses command-line words as one line of `pg_ident.conf`.
+ * @throws {CliError} `usage` unless the words are exactly one valid line.
+ */
 function entryIn(words: readonly string[]): IdentMap {
   const parsed = parseIdent(words.join(" "));
   if (!parsed.ok) throw new CliError(EXIT.usage, parsed.error.map(({ message }) => message).join("; "));

@@ -32,7 +32,7 @@ export const RULES: ItemList = {
   named: "sales-app",
 };
 
-/** `guacamole hba add` */
+/** Builds the command `guacamole hba add`. */
 export function addRuleCommand(ports: CliPorts) {
   return placing("add")
     .summary("add a rule")
@@ -63,7 +63,7 @@ export function addRuleCommand(ports: CliPorts) {
     });
 }
 
-/** `guacamole hba change` */
+/** Builds the command `guacamole hba change`. */
 export function changeRuleCommand(ports: CliPorts) {
   return changing("change")
     .summary("change a rule")
@@ -111,7 +111,10 @@ function ruleIn(words: readonly string[]): HbaRule {
   return rule;
 }
 
-/** Replaces the whole rule: parts that the line does not name are removed. */
+/**
+ * Returns the change that replaces a rule's whole `pg_hba.conf` line. An address or options that the new line
+ * lacks are sent as null, which removes them.
+ */
 function lineOf(rule: HbaRule): Sent<HbaRuleChange> {
   const { type, databases, users, address = null, method, options = null } = rule;
   return { type, databases, users, address, method, options };

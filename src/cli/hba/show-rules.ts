@@ -1,3 +1,7 @@
+/**
+ * Renders the `pg_hba.conf` rules for the terminal, and waits until the members have applied a change of
+ * them.
+ */
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
 import { printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -6,7 +10,7 @@ import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { waitUntil } from "../client/wait.ts";
 
-/** A healthy member reloads its rules within a second. */
+/** How long to wait for the members to apply new rules. A healthy member reloads them within a second. */
 const IN_FORCE_MS_MAX = 15_000;
 
 export interface ChangeOptions extends WaitOptions {
@@ -14,7 +18,10 @@ export interface ChangeOptions extends WaitOptions {
   readonly generation?: number;
 }
 
-/** Waits for a change unless `--no-wait` was given, and prints the result. */
+/**
+ * Waits until the members have applied a change, except with `--no-wait` or `--dry-run`, and prints the
+ * rules.
+ */
 export async function showChanged(
   ports: CliPorts,
   client: Client,
@@ -28,8 +35,9 @@ export async function showChanged(
 }
 
 /**
- * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not confirm them
- *   in time.
+ * Polls until no member's rules are pending.
+ * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not
+ * confirm them in time.
  */
 async function awaitInForce(ports: CliPorts, client: Client, agreed: HbaDocument): Promise<HbaDocument> {
   const inState = ({ members }: HbaDocument, wanted: "refused" | "pending") =>

@@ -12,7 +12,7 @@ import { pause, untilNobodyReads } from "../client/wait.ts";
 const PAGE_RECORDS = 500;
 const LOOK_EVERY_MS = 1_000;
 
-/** `guacamole audit` */
+/** Creates the command `guacamole audit`. */
 export function auditCommand(ports: CliPorts) {
   const command = clientCommand("audit")
     .summary("show the audit trail: who changed what, and which requests were refused")
@@ -61,7 +61,10 @@ async function readAll(client: Client, query: Query, after: string) {
   }
 }
 
-/** Continues after the last record when a connection ends. */
+/**
+ * Polls for new records and prints them until the user interrupts. If the connection is lost, it retries and
+ * continues after the last record.
+ */
 async function follow(
   ports: CliPorts,
   client: Client,
@@ -110,7 +113,11 @@ function renderRecord(record: AuditRecordDocument): string {
 
 const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;
 
-/** A duration ago, or a time. Without a zone it is read by this host's clock. @throws {CliError} */
+/**
+ * Converts the value of `--since` to an ISO 8601 time. The value is either a duration before the present, or
+ * a time. A time without a zone is read in this host's time zone.
+ * @throws {CliError}
+ */
 function sinceOf(text: string, wallMs: number): string {
   const durationMs = parseDuration(text);
   const atMs = durationMs.ok ? ok(wallMs - durationMs.value) : parseMoment(text.trim());
@@ -122,7 +129,7 @@ function sinceOf(text: string, wallMs: number): string {
 
 function parseMoment(text: string): Result<number, string> {
   if (!WITHOUT_ZONE.test(text)) return parseInstantOrDay(text);
-  // Checks the date first: the result does not depend on the zone.
+  // The date is first validated as UTC, because its validity does not depend on the time zone.
   const held = parseInstantOrDay(`${text}Z`);
   return held.ok ? ok(Date.parse(text.replace(" ", "T"))) : held;
 }

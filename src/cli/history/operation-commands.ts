@@ -19,7 +19,7 @@ import { wholeId } from "../client/whole-id.ts";
 const RECONNECT_MS = 1_000;
 const PAGE_EVENTS = 500;
 
-/** `guacamole operation …` */
+/** Creates the command `guacamole operation` with its subcommands. */
 export function operationCommand(ports: CliPorts) {
   const list = clientCommand("list")
     .summary("list operations, newest first")
@@ -69,7 +69,7 @@ const STEERING = {
   },
 } as const;
 
-/** `guacamole operation pause|resume|cancel` */
+/** Creates one of the commands `guacamole operation pause`, `resume` and `cancel`. */
 function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
   return clientCommand(wish)
     .summary(STEERING[wish].summary)
@@ -88,7 +88,10 @@ function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
 const POLL_MS = 250;
 const STOPPED_MS_MAX = 60_000;
 
-/** Of work on a host. @throws {CliError} unless it is seen to end without its result. */
+/**
+ * Waits until a cancelled operation on a host has stopped.
+ * @throws {CliError} if the operation has not stopped in time, or if it succeeded before it could be stopped.
+ */
 async function untilStopped(
   ports: CliPorts,
   client: Client,
@@ -111,7 +114,10 @@ async function untilStopped(
   throw new CliError(EXIT.failed, `The ${kind} was complete before ${member} could stop it.`, hint);
 }
 
-/** The id that starts with this text. @throws {CliError} for none, and for more than one. */
+/**
+ * Returns the id of the operation whose id starts with this text.
+ * @throws {CliError} if no id or more than one id matches.
+ */
 async function operationId(client: Client, start: string): Promise<string> {
   const ids = (await client.get("/v1/operations")).map(({ id }) => id);
   return wholeId(start, ids, "guacamole operation list");
@@ -131,7 +137,7 @@ function renderOperations(operations: readonly OperationDocument[]): string {
   );
 }
 
-/** `guacamole events` */
+/** Creates the command `guacamole events`. */
 export function eventsCommand(ports: CliPorts) {
   return clientCommand("events")
     .summary("print the events of the cluster")
@@ -162,7 +168,10 @@ async function readAll(client: Client, after: number): Promise<EventDocument[]> 
   }
 }
 
-/** Continues after the last event when a connection ends. */
+/**
+ * Prints the stream of events until the user interrupts. If the connection is lost, it reconnects and
+ * continues after the last event.
+ */
 async function follow(ports: CliPorts, client: Client, after: number, format: OutputFormat): Promise<void> {
   let last = after;
   let isFirst = true;

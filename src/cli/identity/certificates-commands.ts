@@ -8,12 +8,15 @@ import { renderTable, withoutControls } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 
-/** People compare only the beginning of a fingerprint. */
+/** How many characters of a fingerprint or serial number are printed. People compare only the beginning. */
 const SHOWN = 16;
 
 const PATH = "/v1/certificates/authority";
 
-/** `guacamole certificates …` */
+/**
+ * Builds the command group `guacamole certificates`, which shows and replaces the cluster's certificate
+ * authority (CA).
+ */
 export function certificatesCommand(ports: CliPorts) {
   return new Command("certificates")
     .summary("show the cluster's certificate authority, or rotate it without a restart")
@@ -83,7 +86,8 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
       const client = await openClient(ports, options);
       if (options.hold !== true) await warnOfRoles(ports, options, await client.get(PATH));
       const begun = await client.post(PATH, { body: { hold: options.hold } });
-      // A replacement that is on hold does not end by itself.
+      // The command does not wait for a replacement that is on hold, because that replacement does not finish
+      // until somebody resumes it.
       const isFollowed = options.wait && options.hold !== true;
       const operation = isFollowed ? await followOperation(ports, client, begun) : begun;
       printResult(ports, options.output, operation, (shown) =>
@@ -106,6 +110,7 @@ function resumeCommand(ports: CliPorts) {
     });
 }
 
+/** Warns the user before a step that makes the client certificates of roles stop working. */
 async function warnOfRoles(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
@@ -146,7 +151,7 @@ function cancelCommand(ports: CliPorts) {
     });
 }
 
-/** The CA, and the progress of its replacement. */
+/** Renders the trusted CAs as a table, followed by the progress of a running replacement. */
 function renderAuthority({ trusted, change }: AuthorityDocument): string {
   const table = renderTable(
     ["ca", "", "until"],

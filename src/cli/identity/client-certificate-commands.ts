@@ -13,7 +13,10 @@ import { collect } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/client-certificates";
 
-/** `guacamole client-certificate …` */
+/**
+ * Builds the command group `guacamole client-certificate`, which sets the TLS client certificates that the
+ * API accepts.
+ */
 export function clientCertificateCommand(ports: CliPorts) {
   return new Command("client-certificate")
     .summary("authenticate API clients with TLS client certificates from your own CA")
@@ -102,7 +105,10 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
   return `${lines}${rules}`;
 }
 
-/** Accepts colons and capitals, as other programs print them. */
+/**
+ * Normalizes a SHA-256 fingerprint. Colons and capital letters are accepted, because other programs print
+ * fingerprints with them.
+ */
 function plainDigest(text: string): string {
   const digest = text.replaceAll(":", "").toLowerCase();
   if (!/^[0-9a-f]{64}$/.test(digest))
@@ -114,7 +120,10 @@ type CertificateRule = ClientCertificatesRequest["scopes"][number];
 
 const RULE = /^([a-z0-9]+)=(.+):([a-z]+)$/;
 
-/** Values may contain a colon, so the first `=` and the last `:` count. */
+/**
+ * Parses one `--map attribute=value:scope`, and appends it to the earlier rules. A value may contain a colon,
+ * so the text is split at the first `=` and the last `:`.
+ */
 function rule(text: string, previous: readonly CertificateRule[] | undefined): readonly CertificateRule[] {
   const [, name, value, word] = RULE.exec(text) ?? [];
   const scope = SCOPES.find((each) => each === word);

@@ -23,7 +23,10 @@ import { collect, secondsOrCount } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/identity-providers";
 
-/** `guacamole identity-provider …` */
+/**
+ * Builds the command group `guacamole identity-provider`, which sets the OpenID Connect issuers that the API
+ * trusts.
+ */
 export function identityProviderCommand(ports: CliPorts) {
   return new Command("identity-provider")
     .summary("single sign-on for the API (OpenID Connect)")
@@ -152,7 +155,10 @@ function explainCommand(ports: CliPorts) {
     });
 }
 
-/** Reads, changes and writes the list. The write is refused if somebody else changed it meanwhile. */
+/**
+ * Reads the list of providers, changes it, writes it back and prints the result. The write is refused if
+ * somebody else has changed the spec in the meantime.
+ */
 async function change(
   ports: CliPorts,
   client: Client,
@@ -203,7 +209,10 @@ type ScopeRule = ProviderRequest["scopes"][number];
 
 const RULE = /^([^=]+)=(.+):([a-z]+)$/;
 
-/** Values may contain a colon, and claims may be URLs, so the first `=` and the last `:` count. */
+/**
+ * Parses one `--map claim=value:scope`, and appends it to the earlier rules. A value may contain a colon and
+ * a claim may be a URL, so the text is split at the first `=` and the last `:`.
+ */
 function rule(text: string, previous: readonly ScopeRule[] | undefined): readonly ScopeRule[] {
   const [, claim, value, word] = RULE.exec(text) ?? [];
   const scope = SCOPES.find((each) => each === word);

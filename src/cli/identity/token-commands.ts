@@ -8,7 +8,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 
-/** `guacamole token …` */
+/** Builds the command group `guacamole token`, which creates, lists and revokes API tokens. */
 export function tokenCommand(ports: CliPorts) {
   return new Command("token")
     .summary("create, list and revoke API tokens")
@@ -86,7 +86,10 @@ function revokeCommand(ports: CliPorts) {
     });
 }
 
-/** @throws {CliError} if no token has this id or name. */
+/**
+ * Returns the id of the token that has `name` as its id or its name.
+ * @throws {CliError} if there is no such token.
+ */
 function idOf(name: string, tokens: readonly TokenDocument[]): string {
   const meant = tokens.find((token) => token.id === name) ?? tokens.find((token) => token.name === name);
   if (meant !== undefined) return meant.id;

@@ -3,10 +3,10 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { waitUntil } from "../client/wait.ts";
 
-/** Half of the chart's time for a pod to end. */
+/** Half of the chart's default termination grace period for a pod. */
 const REMOVAL_MS_MAX = 90_000;
 
-/** `guacamole member await-removal` */
+/** Defines `guacamole member await-removal`. */
 export function awaitRemovalCommand(ports: CliPorts) {
   return clientCommand("await-removal")
     .summary("in a terminating pod: wait for the member's removal if the Helm chart was scaled down")
@@ -26,7 +26,7 @@ export function awaitRemovalCommand(ports: CliPorts) {
         client.get("/v1/cluster").then(
           ({ members }) => members.some(({ name }) => name === member),
           (error: unknown) => {
-            // A member ends when it is removed.
+            // A member exits when it is removed, so an unreachable member is treated as removed.
             if (error instanceof CliError && error.exitCode === EXIT.unreachable) return false;
             throw error;
           },

@@ -13,13 +13,16 @@ import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { readPrice, tellPrice } from "../failover/tell-price.ts";
 
-/** A hook may take its time, and so may the checks of a linked site. */
+/**
+ * The timeout of the request that starts an upgrade. The hook `before-switchover` and the checks of a linked
+ * site may both take long.
+ */
 const HOOK_DEADLINE_MS = 150_000;
 
 const UNKNOWN =
   "pg_upgrade may run users' immutable functions and domain CHECK constraints as the superuser, and it is not known which roles own any. --dry-run lists those roles without running their code";
 
-/** `guacamole postgres` */
+/** The command `guacamole postgres`, with its subcommands for a major upgrade. */
 export function postgresCommand(ports: CliPorts) {
   return new Command("postgres")
     .summary("major version upgrade of PostgreSQL, with a rollback window")
@@ -175,10 +178,11 @@ function rollbackCommand(ports: CliPorts) {
 }
 
 /**
- * Names the roles whose code `pg_upgrade` may run as the superuser. The check does so too, but the upgrade goes on after it at once.
+ * Warns of the roles whose code `pg_upgrade` may run as the superuser. The hosts' checks name these roles
+ * too, but the upgrade continues right after the checks, so that warning comes too late.
  *
- * @param asks on a terminal nothing goes on without a yes.
- * @throws {CliError} `refused` without one: nothing was sent.
+ * @param asks if true, the user on a terminal must confirm.
+ * @throws {CliError} `refused` if the user does not confirm. The upgrade has not been requested then.
  */
 async function warnOfCode(ports: CliPorts, client: Client, asks: boolean): Promise<void> {
   const roles = await authorsOf(client);
@@ -189,7 +193,7 @@ async function warnOfCode(ports: CliPorts, client: Client, asks: boolean): Promi
   if (!/^y(?:es)?$/i.test(typed?.trim() ?? "")) throw new CliError(EXIT.refused, "Nothing was changed.");
 }
 
-/** Null: not known. */
+/** Returns the roles whose code `pg_upgrade` may run as the superuser, or null if they are not known. */
 async function authorsOf(client: Client): Promise<readonly string[] | null> {
   try {
     return (await client.get("/v1/postgres/major/code-authors")).roles;

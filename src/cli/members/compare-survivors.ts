@@ -1,11 +1,14 @@
-/** Which survivor a recovery should start from. Its PostgreSQL becomes everybody's, so its WAL counts for more than its Raft log. */
+/**
+ * Decides from which surviving member a recovery should start. That member's PostgreSQL data becomes the data
+ * of all members, so its WAL matters more than its Raft log.
+ */
 import { compareWal } from "../../cluster/failover/timelines.ts";
 import type { Inspection } from "./recover-ports.ts";
 
 export interface Comparison {
-  /** The newest log first. */
+  /** The inspected members, with the newest Raft log first. */
   readonly ranked: readonly Inspection[];
-  /** The member to recover from. Null: it cannot be decided. */
+  /** The name of the member to recover from. Null if that cannot be decided. */
   readonly best: string | null;
   readonly advice: string;
 }
@@ -14,7 +17,7 @@ const WAL_NOT_COMPARED =
   "Their WAL was not compared: if one was primary last, or its pg_last_wal_receive_lsn() is higher, it has more commits, so take that one";
 
 export function compareInspections(inspections: readonly Inspection[]): Comparison {
-  // Raft's order: the higher last term is newer, whatever the log's length.
+  // This is Raft's order: the log with the higher last term is newer, whatever its length.
   const ranked = inspections.toSorted(
     (a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || (a.memberName < b.memberName ? -1 : 1),
   );
@@ -57,13 +60,19 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   return { ranked, best: best.memberName, advice };
 }
 
-/** An epoch has one timeline. */
+/**
+ * Checks whether the first member's timeline was started without guacamole. An epoch has only one timeline,
+ * so a higher timeline than the other member's in the same epoch is evidence of that.
+ */
 function isStray({ wal }: Inspection, { wal: other }: Inspection): boolean {
   if (wal === undefined) return false;
   return wal.isForeign || (wal.epoch === other?.epoch && wal.timeline > other.timeline);
 }
 
-/** Whether it has WAL of an earlier epoch that the other's history is not seen to contain. */
+/**
+ * Checks whether the first member has WAL of an earlier epoch that the other member's timeline history is not
+ * known to contain.
+ */
 function isForked({ wal }: Inspection, { wal: other }: Inspection): boolean {
   if (wal === undefined || other === undefined || wal.epoch >= other.epoch) return false;
   return !other.ancestors.some(({ timeline, endLsn }) => timeline === wal.timeline && wal.lsn <= endLsn);
@@ -71,12 +80,16 @@ function isForked({ wal }: Inspection, { wal: other }: Inspection): boolean {
 
 function hasMoreWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
   if (wal === undefined || other === undefined) return false;
-  // A standby of a primary that runs only seems ahead, if it was inspected later.
+  // A standby of a running primary can only seem to be ahead, because it was inspected later. So the running
+  // primary has more WAL.
   if (wal.epoch === other.epoch && wal.isWriting !== other.isWriting) return wal.isWriting;
   return compareWal(wal, other) > 0;
 }
 
-/** What speaks against the best member, or for another one. Null: there is nothing to say. */
+/**
+ * Returns a remark on a drawback of the best member, or on why another member that may seem better was not
+ * chosen. Returns null if there is nothing to remark.
+ */
 function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): string | null {
   const { flaws, lacks, whyNoWal } = member;
   if (whyNoWal !== undefined)

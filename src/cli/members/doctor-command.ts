@@ -28,10 +28,16 @@ export function doctorCommand(ports: CliPorts) {
 }
 
 const ANSWER_MS = 5_000;
-/** These are suggested from 4 GB of memory on. */
+/**
+ * The suggested `shared_buffers` from which PostgreSQL's default is reported as too small. This size is
+ * suggested for hosts with 4 GB of memory or more.
+ */
 const LARGE_BUFFERS_MB = 1024;
 
-/** Asks only this host's member. Nothing is said where there is no cluster yet, as when a new file is validated. */
+/**
+ * Returns what the cluster lacks for production, and asks only this host's member. There are no findings if
+ * no cluster exists yet, as when a new configuration file is validated.
+ */
 async function examineCluster(ports: CliPorts, config: string | undefined): Promise<readonly HostFinding[]> {
   const subject = "production";
   try {
@@ -52,17 +58,21 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     }));
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    // A file that cannot be used is a finding already.
+    // An unusable configuration file has already been reported by the checks of the host.
     if (error.exitCode === EXIT.usage || isProblem(error, "not-formed")) return [];
     const detail = `the cluster's setup could not be checked: ${error.message}`;
     return [{ subject, state: "doubtful", detail, hint: null }];
   }
 }
 
-/** Null also for a value in the spec, which is somebody's choice, and while a member that may be the smallest is silent. */
+/**
+ * Returns a finding if PostgreSQL runs with its default `shared_buffers` although all hosts have much memory.
+ * Returns null if the spec sets the value, because somebody has chosen it, and while a member that may be the
+ * smallest does not answer.
+ */
 async function smallBuffers(client: Client) {
   const answer = await client.get("/v1/parameters/suggest", { deadlineMs: ANSWER_MS }).catch((error) => {
-    // Without a running primary there is nothing to compare, and the other gaps are still to be listed.
+    // Without a running primary there is no value to compare, but the other findings must still be listed.
     if (!(error instanceof CliError)) throw error;
   });
   const buffers = answer?.suggestions.find(({ name }) => name === "shared_buffers");
@@ -78,7 +88,7 @@ async function smallBuffers(client: Client) {
 
 const SIGNS: Readonly<Record<HostFinding["state"], string>> = { good: "ok", doubtful: "!", wrong: "WRONG" };
 
-/** One line for each finding, with the hint and the command below. */
+/** Renders one line for each finding, with its hint and its command below it. */
 export function renderFindings(findings: readonly HostFinding[]): string {
   const width = Math.max(...findings.map(({ subject }) => subject.length));
   const lines = findings.flatMap(({ subject, state, detail, hint, command }) => [

@@ -10,7 +10,10 @@ import { emptyAsNull, requireChange, wholeNumber } from "../client/typed-values.
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { renderMemberList } from "./render-members.ts";
 
-/** A healthy group changes within a moment. After this time the reason is printed. */
+/**
+ * How long the command waits for a member's vote to change, before it prints the leader's reason. A healthy
+ * Raft group changes within a moment.
+ */
 const VOTE_MS_MAX = 30_000;
 
 /** `guacamole member promote-voter` */
@@ -47,7 +50,10 @@ function voterCommand(ports: CliPorts, command: string, wish: "voter" | "learner
     });
 }
 
-/** @throws {CliError} `unknown` with the leader's reason, if the change is not complete in time. */
+/**
+ * Waits until the member is a voter or a learner, as requested.
+ * @throws {CliError} `unknown` with the leader's reason, if the change is not complete in time.
+ */
 async function awaitVote(
   ports: CliPorts,
   client: Client,

@@ -78,7 +78,8 @@ function listCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const consistency = options.linearizable && "linearizable";
       const members = await client.get("/v1/members", { query: { consistency } });
-      // A member of a release before 0.6.0 lacks this route. The list is still useful, and says "unknown".
+      // A member of a release before 0.6.0 lacks this route. The list is still useful, and shows the usage as
+      // "unknown".
       const used = await client.get("/v1/postgres/usage").catch(() => []);
       const listed = members.map((each) => ({
         ...each,
@@ -120,7 +121,10 @@ function addCommand(ports: CliPorts) {
     });
 }
 
-/** The token is in a variable, because every user of a host can see the arguments of its processes. */
+/**
+ * Returns the shell command that joins a host. The token goes into an environment variable, because every
+ * user of a host can see the arguments of its processes.
+ */
 export function joinCommandOf({ command, token }: JoinTokenDocument): string {
   return `GUACAMOLE_JOIN_TOKEN=${token} ${command.replace(` --token ${token}`, "")}`;
 }
@@ -183,7 +187,10 @@ function reinitCommand(ports: CliPorts) {
     });
 }
 
-/** `guacamole member hosts`: who hears whom, then the disks, then the hosts that gave no answer. */
+/**
+ * Renders the output of `guacamole member hosts`: which members reach each other, then the disks, then the
+ * hosts that did not answer.
+ */
 export function renderHosts(hosts: readonly HostDocument[]): string {
   const links = renderTable(
     ["member", "reaches", "cannot reach"],

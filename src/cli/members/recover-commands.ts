@@ -47,7 +47,7 @@ export function recoverCommand(ports: CliPorts) {
     .addCommand(setAddressCommand(ports));
 }
 
-/** A command that works on this host's files, so it has no endpoint and no token. */
+/** Creates a command that works on this host's files, and so has no options for an endpoint or a token. */
 function offlineCommand(name: string) {
   return new Command(name).addOption(
     new Option("-o, --output <format>", "output format")
@@ -56,7 +56,7 @@ function offlineCommand(name: string) {
   );
 }
 
-/** One that works on a member's data-dir. */
+/** Creates an offline command that works on a member's data directory. */
 function memberCommand(name: string) {
   return offlineCommand(name)
     .option("--data-dir <dir>", "the member's data-dir (default: that of 'guacamole run' on this host)")
@@ -68,7 +68,10 @@ function memberCommand(name: string) {
     );
 }
 
-/** @throws {CliError} if the configuration file cannot be used. */
+/**
+ * Returns the member's data directory, from the option or else from its configuration file.
+ * @throws {CliError} if the configuration file cannot be used.
+ */
 async function placeOf(
   ports: CliPorts,
   { dataDir, config }: { readonly dataDir?: string; readonly config?: string },
@@ -194,7 +197,7 @@ function readMoved(text: string): readonly [string, string] {
   throw new CliError(EXIT.usage, `'${text}' must be MEMBER=ADDRESS, for instance m2=10.0.1.2`);
 }
 
-/** Asks for the cluster's name, so that nobody confirms without reading. */
+/** Has the user confirm by giving the cluster's name, so that nobody confirms without reading. */
 async function confirm(
   ports: CliPorts,
   plan: NewGroupPlan,
@@ -252,7 +255,11 @@ async function readInspection(path: string): Promise<Inspection> {
   throw new CliError(EXIT.usage, `${path} is not the output of 'guacamole recover inspect --output json'`);
 }
 
-/** @throws {CliError} `refused`: the obstacle is on this host, and nothing was changed. */
+/**
+ * Returns the value of an offline tool's result.
+ * @throws {CliError} `refused` for an error, which means that the obstacle is on this host and nothing was
+ * changed.
+ */
 function unwrap<T>(result: Result<T, string>): T {
   if (result.ok) return result.value;
   throw new CliError(EXIT.refused, result.error);
@@ -287,7 +294,7 @@ function renderConfirmation({ formerMembers }: ConfirmationDocument): string {
   ]);
 }
 
-/** What a stopped member's log contains. */
+/** Renders what a stopped member's Raft log contains, and where its WAL ends. */
 function renderInspection(inspection: Inspection): string {
   const { primary, epoch, flaws, whyNoWal } = inspection;
   const lines = [
@@ -328,7 +335,7 @@ function renderComparison({ ranked, advice }: Comparison): string {
   return `${table}\n${withoutControls(advice)}\n`;
 }
 
-/** What is kept, what is lost, and what must be done elsewhere. */
+/** Renders what a recovery keeps, what it loses, and what must be done on other hosts. */
 function renderPlan(plan: NewGroupPlan): string {
   const part = (title: string, lines: readonly string[]) => [
     title,

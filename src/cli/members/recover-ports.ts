@@ -2,46 +2,53 @@ import type { Result } from "../../base/result.ts";
 import type { Ancestor, EpochPosition } from "../../cluster/failover/timelines.ts";
 
 /**
- * The offline tools, which work on the data directory of a stopped member. `main` supplies them, because the command
- * line does not know the database. Every error is a sentence with the cause and the way out.
+ * The offline recovery tools, which work on the data directory of a stopped member. `main` supplies them,
+ * because the command line's code has no access to the member's SQLite database. Every error is a sentence
+ * with the cause and the remedy.
  */
 export interface RecoverPorts {
-  /** The data-dir that a member's configuration names. Null: the usual file, which need not exist. */
+  /**
+   * Returns the `data-dir` from a member's configuration file. If `configPath` is null, the default file is
+   * used, which need not exist.
+   */
   dataDirOf(configPath: string | null): Promise<Result<string, string>>;
-  /** Reads and checks everything, and changes nothing. Refused while the member runs. */
+  /** Reads and checks the member's files, and changes nothing. This is refused while the member runs. */
   inspect(place: MemberPlace): Promise<Result<Inspection, string>>;
-  /** What `forceNewGroup` would do. Changes nothing. */
+  /** Returns what `forceNewGroup` would do, and changes nothing. */
   plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>>;
-  /** Makes this member a cluster of its own. Refused while the member runs. */
+  /** Turns this member into a new cluster of one member. This is refused while the member runs. */
   forceNewGroup(request: NewGroupRequest, onChange?: () => void): Promise<Result<NewGroup, string>>;
-  /** Makes a new member from a backup, in an empty data directory. */
+  /** Creates a new member in an empty data directory, from a backup of the cluster state. */
   restore(request: RestoreRequest, onChange?: () => void): Promise<Result<NewGroup, string>>;
-  /** Sets the addresses of the other members. Refused while the member runs. */
+  /** Sets the addresses of the other members. This is refused while the member runs. */
   setAddresses(request: SetAddressRequest): Promise<Result<readonly MovedMember[], string>>;
 }
 
 export interface SetAddressRequest {
   readonly dataDir: string;
-  /** By the members' names: host:port, or only the host. */
+  /** The new addresses by member name, each as `host:port` or only as the host. */
   readonly addresses: ReadonlyMap<string, string>;
 }
 
 export interface MovedMember {
   readonly name: string;
-  /** The new host:port. Null: this host knows no member of this name. */
+  /** The new `host:port`. Null if this host knows no member of this name. */
   readonly address: string | null;
-  /** The address that the cluster has stored. */
+  /** The previous address, which the cluster state has stored. */
   readonly insteadOf: string | null;
 }
 
 export interface MemberPlace {
   readonly dataDir: string;
-  /** The member's configuration file, which says where PostgreSQL's data is. Absent: the usual one, if it is this member's. */
+  /**
+   * The member's configuration file, which says where PostgreSQL's data is. If absent, the default file is
+   * used, provided that it belongs to this member.
+   */
   readonly configPath?: string;
 }
 
 export interface NewGroupRequest extends MemberPlace {
-  /** This member's PostgreSQL becomes primary, even if other members have newer commits. */
+  /** If true, this member's PostgreSQL becomes primary, even if other members have newer commits. */
   readonly makePrimary: boolean;
 }
 
@@ -53,14 +60,20 @@ export interface RestoreRequest extends NewGroupRequest {
 
 /** The end of the WAL that a member's PostgreSQL has written or received. */
 export interface SurvivingWal extends EpochPosition {
-  /** It is a primary that still runs, so its WAL may be longer by now. */
+  /** True if the server is a primary that still runs, so that its WAL may be longer by now. */
   readonly isWriting: boolean;
-  /** The cluster wrote another timeline in that epoch: this one was begun by hand, or by a restore that did not end. */
+  /**
+   * True if the cluster wrote another timeline in that epoch. This timeline was then started by hand, or by a
+   * restore that did not finish.
+   */
   readonly isForeign: boolean;
   readonly ancestors: readonly Ancestor[];
 }
 
-/** What a stopped member's log contains. `recover inspect --output json` saves it for a comparison. */
+/**
+ * What a stopped member's Raft log contains, and where its WAL ends. `recover inspect --output json` prints
+ * it for a later comparison.
+ */
 export interface Inspection {
   readonly dataDir: string;
   readonly clusterId: string;
@@ -68,17 +81,23 @@ export interface Inspection {
   readonly recoveryEpoch: number;
   readonly memberId: string;
   readonly memberName: string;
-  /** Its PostgreSQL lacks commits that others have: it replays late, there is none, or its data is unusable. Absent: none of these was seen. */
+  /**
+   * Why the member lacks commits that others have: it is a delayed standby (`delayed`), it has no PostgreSQL
+   * (`witness`), or its data is unusable (`data`). Absent if none of these was found.
+   */
   readonly lacks?: "delayed" | "witness" | "data";
-  /** Absent: it was not seen. */
+  /** The end of the member's WAL. Absent if it could not be read, or if the member has none. */
   readonly wal?: SurvivingWal;
-  /** As a clause. Absent: it was seen, there is no PostgreSQL, or an older release. */
+  /**
+   * A clause that says why the end of the WAL is unknown. Absent if the end is known, if the member has no
+   * PostgreSQL, or if an older release made the inspection.
+   */
   readonly whyNoWal?: string;
-  /** The newest term that this member has seen. */
+  /** The newest Raft term that this member has seen. */
   readonly term: number;
   /**
-   * Term and index of the last entry. The member with the higher term, or with an equal term the higher index, has
-   * the newest log.
+   * The term of the last entry of the Raft log, whose index is `lastIndex`. The member with the higher term,
+   * or with an equal term and the higher index, has the newest log.
    */
   readonly lastTerm: number;
   readonly lastIndex: number;
@@ -91,7 +110,7 @@ export interface Inspection {
   readonly primary: string | null;
   readonly epoch: number | null;
   readonly featureLevel: number;
-  /** Errors in the log or the state. Empty: every checksum is correct. */
+  /** The errors that were found in the Raft log or the cluster state. Empty if every checksum is correct. */
   readonly flaws: readonly string[];
 }
 
@@ -99,7 +118,10 @@ export interface NewGroupPlan {
   readonly memberName: string;
   readonly clusterName: string;
   readonly clusterId: string;
-  /** What is kept, what is lost, and what must be done elsewhere, one sentence each. */
+  /**
+   * What the recovery keeps (`kept`), what it loses (`dropped`), and what must be done on other hosts
+   * (`elsewhere`), with one sentence for each item.
+   */
   readonly kept: readonly string[];
   readonly dropped: readonly string[];
   readonly elsewhere: readonly string[];

@@ -8,7 +8,10 @@ import { waitUntil, withWait } from "../client/wait.ts";
 import { YES } from "../client/warn-first.ts";
 import { DRY_RUN, sendPriced } from "../failover/tell-price.ts";
 
-/** A member erases its secrets within a moment of its removal. */
+/**
+ * How long the command waits for a removed member to report that it has erased the cluster's secrets. A
+ * running member erases them within a moment of its removal.
+ */
 const ERASURE_MS_MAX = 10_000;
 
 /** `guacamole member remove` */
@@ -46,7 +49,8 @@ export function removeCommand(ports: CliPorts) {
         const hint = `On another member's host, 'guacamole operation show ${begun.id}' shows the result.`;
         throw new CliError(EXIT.unknown, error.message, hint);
       });
-      // The removal is done, whether or not the asked member still answers.
+      // The removal is already complete, so it is no error if the member that this command talks to has
+      // stopped answering.
       const read = () => client.get("/v1/operations/:id", { params: { id: begun.id } }).catch(() => removed);
       const ended = await waitUntil(ports, isThere ? ERASURE_MS_MAX : 0, read, (it) => it.isErased !== false);
       printResult(

@@ -4,7 +4,10 @@ import type { UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
-/** One row per member, with its role in the Raft group. Below are supervisors of another release. */
+/**
+ * Renders one row per member, with its role in the Raft group. Below the table it lists each supervisor that
+ * runs another release than its member.
+ */
 export function renderMemberList(members: readonly MemberDocument[]): string {
   const tagsOf = ({ tags }: MemberDocument) =>
     [...renderTags(tags), ...(tags.failoverPriority === 0 ? [] : [`priority ${tags.failoverPriority}`])].join(
@@ -43,7 +46,10 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
   return notes.length === 0 ? table : `${table}\n${renderLines(notes)}`;
 }
 
-/** One row per PostgreSQL server. A member of an older release does not send the version and the lag in time. */
+/**
+ * Renders one row per PostgreSQL server. A member of an older release sends neither PostgreSQL's version nor
+ * the replay lag as a time, so these are shown as unknown.
+ */
 export function renderServers(
   members: readonly (MemberDocument & { usage: UsageDocument | null })[],
 ): string {
@@ -59,7 +65,7 @@ export function renderServers(
   return renderTable(["member", "postgresql", "replay lag", "connections", "size"], rows);
 }
 
-/** The tags that are set, without the priority. */
+/** Renders the tags that are set, except the failover priority. */
 export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority">): readonly string[] {
   return [
     tags.isNoFailover ? "no-failover" : "",
@@ -71,21 +77,24 @@ export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority"
   ].filter((tag) => tag !== "");
 }
 
-/** Members of older releases do not report their supervisor. */
+/**
+ * Renders a line if the member's supervisor runs another release than the member. Members of older releases
+ * do not report their supervisor.
+ */
 function renderOtherSupervisor({ name, release, version, supervisor }: MemberDocument): readonly string[] {
   if (supervisor == null || supervisor.whyKept === null || supervisor.release === release) return [];
   const { release: other, whyKept } = supervisor;
   return [`${name}: its supervisor runs release ${other}, the member ${release ?? version}: ${whyKept}`];
 }
 
-/** `voter` or `learner`, and the configured vote if it differs. */
+/** Renders `voter` or `learner`, followed by the configured vote if that differs. */
 function renderVote({ vote, voting, isLeaving }: MemberDocument): string {
   if (isLeaving) return "leaving";
   const present = vote === "none" ? "-" : vote;
   return voting === "auto" || voting === vote ? present : `${present} (configured: ${voting})`;
 }
 
-/** The day on which the first certificate expires. */
+/** Renders the day on which the first of the member's certificates expires. */
 function renderCertificates({ certificates }: MemberDocument): string {
   if (certificates == null) return "-";
   const { memberEndsAt, apiEndsAt, postgresEndsAt = memberEndsAt, authorityEndsAt } = certificates;
@@ -93,7 +102,10 @@ function renderCertificates({ certificates }: MemberDocument): string {
   return first.slice(0, "2026-01-01".length);
 }
 
-/** The beginning of the CA's fingerprint. During a replacement of the CA also whether the member trusts both. */
+/**
+ * Renders the start of the fingerprint of the CA that signed the member's certificate. While the CA is being
+ * replaced, it also shows whether the member trusts both CAs.
+ */
 function renderIssuer({ certificates }: MemberDocument): string {
   const issuer = certificates?.issuer;
   if (issuer == null) return "-";
@@ -105,7 +117,7 @@ function renderCaughtUp({ isCaughtUp, matchLag }: MemberDocument): string {
   return isCaughtUp ? "yes" : `${matchLag ?? "?"} entries behind`;
 }
 
-/** `guacamole member forks` */
+/** Renders the output of `guacamole member forks`. */
 export function renderForks(forks: readonly ForkDocument[]): string {
   if (forks.length === 0) return "This member has no saved diverged WAL: it was never rewound.\n";
   return forks.map(renderFork).join("\n");
@@ -123,7 +135,7 @@ function renderFork(fork: ForkDocument): string {
   return `${head.map(withoutControls).join("\n")}\n${table}${more > 0 ? `and ${more} more\n` : ""}`;
 }
 
-/** `guacamole consensus` */
+/** Renders the output of `guacamole consensus`. */
 export function renderConsensus(consensus: ConsensusDocument): string {
   const { group } = consensus;
   const lines = [

@@ -58,12 +58,21 @@ export function restartCommand(ports: CliPorts) {
     });
 }
 
-/** Servers report a pending restart within seconds. */
+/**
+ * How long to wait for the first server to report a pending restart. Servers report one within seconds of a
+ * change.
+ */
 const PENDING_MS_MAX = 10_000;
-/** They report at different times, and the restart includes the later ones. */
+/**
+ * The extra wait after the first report of a pending restart. Servers report at different times, and the
+ * restart should include the later ones.
+ */
 const PENDING_SPREAD_MS = 3_000;
 
-/** Waits for a pending restart to be reported, so that the command also works right after a change of parameters. False: none is. */
+/**
+ * Waits until a pending restart is reported, so that the command also works right after a change of
+ * parameters. Returns false if none is reported in time.
+ */
 export async function untilPending(ports: CliPorts, client: Client): Promise<boolean> {
   const isPending = async () =>
     (await client.get("/v1/members")).some(({ pendingRestart }) => pendingRestart.length > 0);

@@ -2,7 +2,10 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { parseEndpoint, plainToken } from "../client/connection.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** Longer than for other writes: the member gets its certificate and the log. */
+/**
+ * This deadline is longer than that of other writes, because the member has to get its certificate and the
+ * Raft log.
+ */
 const JOIN_DEADLINE_MS = 60_000;
 
 /** `guacamole form` */
@@ -76,7 +79,8 @@ export function joinCommand(ports: CliPorts) {
         () => `This member has joined the cluster '${joined.clusterName}'. 'guacamole status' shows it.\n`,
       );
     });
-  // The Unix socket, over which this command runs, needs no API token.
+  // For this command `--token` is the join token. The command runs over the Unix socket, which needs no API
+  // token.
   const token = command.options.find((option) => option.attributeName() === "token");
   if (token !== undefined) token.helpGroup("Options:").description = "the join token (GUACAMOLE_JOIN_TOKEN)";
   return command;

@@ -93,7 +93,11 @@ export function shutdownCommand(ports: CliPorts) {
     });
 }
 
-/** The others keep a majority only while this member votes for its own removal. @throws {CliError} */
+/**
+ * Waits for this pod's member to be removed, if the Helm chart was scaled down. The other members keep a
+ * majority only while this member stays up to vote for its own removal.
+ * @throws {CliError} if the member is not removed in time, or does not answer.
+ */
 async function awaitRemoval(
   ports: CliPorts,
   { config }: { readonly config?: string | undefined },
@@ -102,7 +106,8 @@ async function awaitRemoval(
   const client = await openClient(ports, { config });
   const { member, isSurplus } = await client.get("/v1/kubernetes/pod");
   if (!isSurplus) return;
-  // Without a majority nobody removes it. A member ends when it is removed.
+  // The wait stops without a majority, because nobody can remove the member then. A member's process exits
+  // when it is removed.
   const isAwaited = async () => {
     const { members, isCutOff } = await client.get("/v1/cluster");
     return !isCutOff && members.some(({ name }) => name === member);
@@ -111,7 +116,11 @@ async function awaitRemoval(
     throw new CliError(EXIT.failed, `${member} is still a member, although the Helm chart was scaled down.`);
 }
 
-/** An older supervisor would let the member start PostgreSQL again at once. @throws {CliError} */
+/**
+ * Switches over if this host has the primary, but stops nothing. This is for a supervisor before release
+ * 0.5.0, which would let the member start PostgreSQL again at once.
+ * @throws {CliError} if a request or the switchover fails.
+ */
 async function handOverOnly(
   ports: CliPorts,
   options: { readonly config?: string | undefined },

@@ -46,9 +46,10 @@ export function backupStateCommand(ports: CliPorts) {
     )
     .action(async (file, options) => {
       const client = await openClient(ports, options);
-      // An unpredictable name, because the file contains the CA's private key.
+      // The temporary file has an unpredictable name, because it contains the CA's private key.
       const partial = `${file}.${ports.newId()}.partial`;
-      // Created before the transfer, so that a directory without write permission is reported at once.
+      // The file is created before the transfer, so that a directory without write permission is reported at
+      // once.
       const handle = await create(partial, file, options.force === true);
       let written: BackupResult;
       try {

@@ -89,7 +89,7 @@ function renderWindow({ window, next, restartWindow }: WindowDocument): string {
   return `${renderLines([`The maintenance window opens at '${schedule}' (${timeZone}), for ${duration}.`, restarts])}\n${table}`;
 }
 
-/** `Sun 2027-01-31 03:00:00 +01:00` */
+/** Formats an instant in a time zone, with its weekday: `Sun 2027-01-31 03:00:00 +01:00`. */
 function inZone(instant: string, timeZone: string): string {
   const day = new Date(instant).toLocaleString("en", { timeZone, weekday: "short" });
   return `${day} ${toLocalTime(Date.parse(instant), timeZone)}`;

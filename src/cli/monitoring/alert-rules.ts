@@ -1,4 +1,7 @@
-/** The alert rules for Prometheus: one for each code in `TROUBLES`. */
+/**
+ * Generates the alert rules for Prometheus: one for each code in `TROUBLES`, and one for warnings of newer
+ * releases.
+ */
 import {
   remedyLink,
   type Severity,
@@ -13,7 +16,10 @@ import { believedOf, CLUSTER, SAME_TARGET } from "./cluster-queries.ts";
 export interface RuleChoices {
   readonly lagSeconds: number;
   readonly backupAgeSeconds: number;
-  /** A copy of docs/troubleshooting.md. Null: links lead to a member that answers. */
+  /**
+   * The URL of the user's copy of docs/troubleshooting.md. If null, alerts link to the remedies page of a
+   * member that answers.
+   */
   readonly runbook: string | null;
 }
 
@@ -31,13 +37,21 @@ export interface AlertRule extends Condition {
 }
 
 const INFO = "guacamole_cluster_info";
+/** A recorded series with the targets whose view of the cluster is trusted. See `believedOf`. */
 const BELIEVED = "guacamole:believed";
-/** When each target last named its cluster. It renews itself, so a dead host stays known for as long as it is a target. */
+/**
+ * A recorded series with the time at which each target last reported its cluster. The rule feeds on its own
+ * earlier value, so a dead host stays known for as long as it is a scrape target.
+ */
 const KNOWN = "guacamole:known";
 const OF_MEMBER = "on (cluster_id, member)";
+/** How long a warning of each severity must last before its alert fires. */
 const LASTS: Readonly<Record<Severity, string>> = { critical: "30s", warning: "1m", info: "15m" };
 
-/** The highest value that any member reports. `labels` are kept beside the cluster's. */
+/**
+ * Returns the PromQL for the highest value that the members in `from` report for each cluster. The result
+ * keeps `labels` besides the cluster's labels.
+ */
 function highest(series: string, labels: readonly string[] = [], from = BELIEVED): string {
   return `max by (${[CLUSTER, ...labels].join(", ")}) (${series} * ${SAME_TARGET} group_left (${CLUSTER}) ${from})`;
 }
@@ -48,7 +62,10 @@ const UNHEARD = `${ofMembers("guacamole_member_primary")} unless ${OF_MEMBER} ${
 const HAS_PRIMARY = `on (cluster_id) ${highest("guacamole_epoch")}`;
 const DOWN = `${KNOWN} and ${SAME_TARGET} up == 0`;
 
-/** These warnings have metrics of their own, which members of earlier releases report too. */
+/**
+ * The warnings whose alerts use dedicated metrics instead of `guacamole_warning`. Members of earlier releases
+ * report those metrics too.
+ */
 type Measured = "not-writable" | "majority-lost" | "no-failover" | "member-unreachable";
 
 function conditionsOf({
@@ -61,12 +78,14 @@ function conditionsOf({
   return {
     "not-writable": { expr: `${highest("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`, for: "30s" },
     "majority-lost": { expr: `${highest("guacamole_raft_has_leader")} == 0`, for: "30s" },
-    // Not while the job has an answer from the same cluster under a new id, after a recovery, or from a release that names none.
+    // This alert does not fire while the scrape job gets an answer from a cluster of the same name with a new
+    // id (after a recovery), or from a target that reports no cluster (an earlier release).
     "no-member-answers": {
       expr: `count by (${CLUSTER}) (${DOWN} unless on (job, cluster_name) ${INFO} unless on (job) (up == 1 unless ${SAME_TARGET} ${INFO})) unless on (cluster_id) ${INFO}`,
       for: "1m",
     },
-    // A member of a known cluster is left to the other alerts while they can speak of it.
+    // A member of a known cluster is left to the other alerts, unless the cluster reports it as connected, in
+    // which case only the scrape fails.
     "not-scraped": {
       expr: `count by (job) (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} (${KNOWN} unless ${OF_MEMBER} ${ofMembers("guacamole_member_connected")} == 1))`,
       for: "5m",
@@ -79,7 +98,8 @@ function conditionsOf({
       for: "10m",
     },
     "standby-behind": { expr: `(${lag} - ${delay} or ${lag}) > ${lagSeconds}`, for: "5m" },
-    // Each host sees its own directory, whether it has a leader or not.
+    // This alert uses the values of all members, because each host sees its own backup directory, with or
+    // without a Raft leader.
     "backup-old": {
       expr: `time() - ${highest("guacamole_backup_last_success_seconds", [], INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
       for: "1h",
@@ -132,7 +152,7 @@ function annotationsOf(
   };
 }
 
-/** The content of a file for Prometheus' `rule_files`. */
+/** Returns the content of a file for Prometheus' `rule_files`. */
 export function ruleFile(choices: RuleChoices): unknown {
   const believed = { record: BELIEVED, expr: `max by (job, instance, ${CLUSTER}) (${believedOf(INFO)})` };
   const before = `topk by (job, instance) (1, last_over_time(${KNOWN}[1d])) and ${SAME_TARGET} up`;

@@ -3,7 +3,7 @@ import { SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
 import { askAndPrint, clientCommand, REASON } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** `guacamole confirm` */
+/** Defines `guacamole confirm`. */
 export function confirmCommand(ports: CliPorts) {
   return clientCommand("confirm")
     .summary("acknowledge a warning whose cause is intended, such as turning off archiving")

@@ -1,14 +1,19 @@
-/** The dashboard for Grafana: availability. Statements and tables are postgres_exporter's. */
+/**
+ * Generates the Grafana dashboard, which covers availability. Statistics of statements and tables are left to
+ * postgres_exporter.
+ */
 import { believedOf, SAME_TARGET } from "./cluster-queries.ts";
 
 const INFO = 'guacamole_cluster_info{cluster_id="$cluster_id"}';
 const SOURCE = { type: "prometheus", uid: "$datasource" };
 const COLUMNS = 24;
 
-/** As the cluster sees it. */
+/**
+ * Returns the PromQL for a cluster-wide metric, using only the members whose view of the cluster is trusted.
+ */
 const seen = (series: string, by = "") =>
   `max by (${by}) (${series} and ${SAME_TARGET} (${believedOf(INFO)}))`;
-/** As each host measures it. */
+/** Returns the PromQL for a metric that each host measures locally, using all members. */
 const measured = (series: string, by = "") => `max by (${by}) (${series} and ${SAME_TARGET} ${INFO})`;
 
 interface Panel {
@@ -167,7 +172,7 @@ export function dashboard() {
     const gridPos = { x, y, w: width, h: type === "stat" ? 4 : 8 };
     x = (x + width) % COLUMNS;
     if (x === 0) y += gridPos.h;
-    // A figure is of now. The last value of a range would hide that nothing answers.
+    // A stat panel uses an instant query. The last value of a range query would hide that no member answers.
     const when = { instant: type === "stat", range: type !== "stat" };
     return {
       ...{ id: at + 1, title, description, type, gridPos, datasource: SOURCE, options: options ?? {} },

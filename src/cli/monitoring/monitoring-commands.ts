@@ -5,7 +5,7 @@ import { seconds } from "../client/typed-values.ts";
 import { DEFAULT_CHOICES, ruleFile } from "./alert-rules.ts";
 import { dashboard } from "./dashboard.ts";
 
-/** `guacamole monitoring …` */
+/** Defines `guacamole monitoring` and its subcommands. */
 export function monitoringCommand(ports: CliPorts) {
   return new Command("monitoring")
     .summary("print Prometheus alert rules and a Grafana dashboard")
@@ -57,7 +57,10 @@ function dashboardCommand(ports: CliPorts) {
     .action(() => ports.terminal.out(`${JSON.stringify(dashboard(), null, 2)}\n`));
 }
 
-/** Braces would be a template for Prometheus, and each alert adds an anchor of its own. */
+/**
+ * Validates the URL of `--runbook`. Braces are refused because Prometheus would read them as a template, and
+ * `#` because each alert appends its own anchor.
+ */
 function runbookUrl(text: string): string {
   if (/^https?:\/\/[^\s{}#]{1,500}$/.test(text)) return text;
   throw new InvalidArgumentError(

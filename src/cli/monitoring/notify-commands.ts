@@ -5,7 +5,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
 import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 
-/** `guacamole notify` */
+/** Defines `guacamole notify` and its subcommand. */
 export function notifyCommand(ports: CliPorts) {
   return new Command("notify")
     .summary("test the webhook and hook that receive warnings and failovers")

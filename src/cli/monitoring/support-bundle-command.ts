@@ -9,21 +9,27 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 
-/** Enough for a member whose disk, supervisor and PostgreSQL all hang. */
+/**
+ * The deadline for one member's files. It is long enough for a member whose disk, supervisor and PostgreSQL
+ * all hang.
+ */
 const MEMBER_DEADLINE_MS = 60_000;
 
 interface Bundle {
-  /** The status as the asked member sees it, if no member has sent its own. Null: one has, or none answered. */
+  /**
+   * The cluster's status as the contacted member sees it. Null if some member has sent its own `status.json`,
+   * or if no member answered.
+   */
   readonly status: unknown;
   readonly members: readonly MemberFiles[];
-  /** Why the cluster's members are not known. Null: they are. */
+  /** Why the list of the cluster's members could not be obtained, or null if it was. */
   readonly problem: string | null;
 }
 
 const SENSITIVE =
   "Passwords, keys, tokens, commands and statements are left out. Names, addresses, paths and the reasons that people gave are not.\n";
 
-/** `guacamole support-bundle` */
+/** Defines `guacamole support-bundle`. */
 export function supportBundleCommand(ports: CliPorts) {
   return clientCommand("support-bundle")
     .summary("collect state, history, settings and logs of all members in one archive, with secrets masked")
@@ -36,7 +42,7 @@ export function supportBundleCommand(ports: CliPorts) {
       const at = new Date(ports.clock.wallMs()).toISOString();
       const folder = `guacamole-support-${at.replace(/[-:]|\.\d+/g, "")}`;
       const file = named ?? `${folder}.tar.gz`;
-      // First, so that nobody waits for a bundle that cannot be written.
+      // The file is created first, so that nobody waits for a bundle that cannot be written.
       const handle = await create(file);
       try {
         const bundle = await unlessInterrupted(collect(ports, options), ports.interrupted);
@@ -59,7 +65,8 @@ export function supportBundleCommand(ports: CliPorts) {
 
 async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle> {
   const { targets } = await resolveConnection(ports, options);
-  // A socket alone does not say which file its member has.
+  // With `--socket` but without `--config`, the member's configuration file is unknown, so this host's files
+  // are not read.
   const isHere =
     targets[0]?.kind === "unix" && (options.socket === undefined || options.config !== undefined);
   const here = isHere ? await ports.readHostFiles(options.config ?? null) : null;
@@ -74,7 +81,8 @@ async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle>
   }
   const asked = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
   const members = asked.map((each) => (each.member === here?.member ? completed(each, here) : each));
-  // A member's own status.json is better: it knows the secrets to look for. One of an earlier release sends none.
+  // A member's own status.json is preferred, because the member knows which secrets to mask. A member of an
+  // earlier release sends none.
   const isSent = asked.some(({ files }) =>
     files.some(({ name, state }) => name === "status.json" && state === "included"),
   );
@@ -95,7 +103,10 @@ async function filesOf(client: Client, member: string): Promise<MemberFiles> {
   }
 }
 
-/** The command may read what its member cannot: under sudo, the journal. */
+/**
+ * Adds the files that this command has read locally to those that the local member has sent. The command may
+ * be able to read more than the member, such as the journal under sudo.
+ */
 function completed(sent: MemberFiles, here: MemberFiles): MemberFiles {
   const files = new Map(sent.files.map((file) => [file.name, file]));
   for (const file of here.files) {
@@ -145,9 +156,7 @@ async function write(handle: FileHandle, archive: Uint8Array, file: string): Pro
   }
 }
 
-// The table of contents of a support bundle.
-
-/** What could not be had, and why: a sentence each. */
+/** Returns one line for each part that could not be collected, with the reason. */
 function gapsOf({ members, problem }: Bundle): readonly string[] {
   return [
     ...(problem === null ? [] : [`the cluster's state and the other members: ${problem}`]),
@@ -158,13 +167,13 @@ function gapsOf({ members, problem }: Bundle): readonly string[] {
   ];
 }
 
-/** The same as a paragraph. */
+/** Renders the missing parts as a paragraph. */
 function renderGaps(gaps: readonly string[]): string {
   if (gaps.length === 0) return "Nothing is missing.\n";
   return `Missing:\n${gaps.map((gap) => `  ${gap}\n`).join("")}`;
 }
 
-/** `CONTENTS.txt` */
+/** Renders `CONTENTS.txt`, the bundle's table of contents. */
 function renderContents(bundle: Bundle, version: string, at: string): string {
   const lists = bundle.members.map(({ member, files, problem }) => {
     const lines = files.map(({ name, state, text, note }) => {

@@ -26,7 +26,7 @@ import { type Layer, notInForce } from "./not-in-force.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { suggestCommand } from "./suggest-command.ts";
 
-/** `guacamole config` */
+/** Builds the command `guacamole config`. */
 export function configCommand(ports: CliPorts) {
   return new Command("config")
     .summary("show and change PostgreSQL's parameters")
@@ -120,7 +120,7 @@ function showCommand(ports: CliPorts) {
     });
 }
 
-/** Names that no server knows, and that are not configured. */
+/** Returns the parameters that no answering server knows, and that are not configured. */
 function unknownIn({ parameters, unseen }: ParametersDocument): readonly string[] {
   const silent = new Set(unseen.map(({ member }) => member));
   return parameters.flatMap(({ name, members }) => {
@@ -135,7 +135,10 @@ export const RESTART = [
   "then restart PostgreSQL where needed, like 'guacamole restart --pending-only'",
 ] as const;
 
-/** Before a change with `RESTART`. A script gets the price later, and only if a restart is needed. */
+/**
+ * Shows the impact of a restart before a change with `--restart`, while a person can still cancel. A script
+ * gets the impact later, and only if a restart is needed.
+ */
 export async function warnOfRestart(
   ports: CliPorts,
   options: ClientOptions & { readonly yes?: true },
@@ -147,7 +150,7 @@ export async function warnOfRestart(
 
 const IF_NEEDED = "If a restart is needed, this does a rolling restart.";
 
-/** `config set --dry-run` */
+/** Runs `config set --dry-run`. */
 async function tryChange(
   ports: CliPorts,
   options: ClientOptions & { readonly restart?: true },
@@ -265,7 +268,7 @@ function driftCommand(ports: CliPorts) {
     });
 }
 
-/** Every member's PostgreSQL is asked, which takes time. */
+/** The time limit for reading parameters. It is long, because the API queries every member's PostgreSQL. */
 const READ_DEADLINE_MS = 10_000;
 
 function readParameters(client: Client, query: { name?: string; all?: true | undefined } = {}) {
@@ -311,7 +314,8 @@ async function change(
       renderParameters(seen, { isDetailed: false, widthMax }),
     );
   const hindrance = notInForce(shown, options);
-  // People see the values after the restart, which are the result. Programs get the change first, and then the operation.
+  // Table output is for people, and shows the values after the restart. Output for programs has the change
+  // first, and then the restart operation.
   const isTable = options.output === "table";
   const isShownLater = restarts && isTable && shown.pendingRestart.length > 0 && hindrance === null;
   if (!isShownLater) print(shown);
@@ -329,11 +333,12 @@ async function change(
 }
 
 /**
- * Waits until parameters of the cluster that were just changed are in force, with the restart if that is wanted.
+ * Waits until cluster-wide parameters that were just changed are in effect. With `--restart`, it restarts
+ * PostgreSQL where that is needed.
  *
- * @param names null: all.
+ * @param names the parameters to wait for, or null for all.
  * @returns whether a restart is still pending.
- * @throws {CliError} if another value stays in force.
+ * @throws {CliError} if a different value stays in effect.
  */
 export async function settleParameters(
   ports: CliPorts,
@@ -362,7 +367,7 @@ function readAgain(client: Client, { parameters }: ParametersDocument): Promise<
   return readParameters(client, { name: parameters.map(({ name }) => name).join(",") });
 }
 
-/** Restarts PostgreSQL where a restart is pending, or says that none is. */
+/** Restarts PostgreSQL on the members with a pending restart, or prints that no restart is needed. */
 async function restartPending(
   ports: CliPorts,
   client: Client,
@@ -374,7 +379,7 @@ async function restartPending(
     .post("/v1/restart", { body: { onlyIfPending: true } })
     .catch(async (error: unknown) => {
       if (!isProblem(error, "not-pending")) throw error;
-      // The members' reports may be late. The servers themselves know.
+      // The refusal is based on the members' statuses, which may lag, so the servers are asked directly.
       const { pendingRestart } = await readParameters(client);
       if (pendingRestart.length > 0) throw error;
       return null;
@@ -384,13 +389,13 @@ async function restartPending(
 }
 
 const RELOAD_MS_MAX = 5_000;
-/** For a member that says it has not applied the change. */
+/** How long to wait for a member whose status shows that it has not applied the change. */
 const APPLY_MS_MAX = 20_000;
 const RELOAD_LOOK_MS = 250;
 
 /**
- * Waits until the reload has taken effect, so that the output shows the new values. Values that need a restart are
- * not waited for.
+ * Waits until the reload has taken effect, so that the output shows the new values. It does not wait for
+ * values that need a restart.
  */
 async function untilInEffect(
   ports: CliPorts,

@@ -1,27 +1,31 @@
-/** Whether a change of parameters has come into force on the members that run and answer. */
+/**
+ * Checks whether a change of parameters has taken effect on the members that are running and have answered.
+ */
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 
 type MemberParameter = ParametersDocument["parameters"][number]["members"][number];
 
-/** The members that a change is for. Neither: all. */
+/** Selects the members that a change is for. Without `role` and `member`, the change is for all members. */
 export interface Layer {
   readonly role?: "primary" | "standby" | undefined;
   readonly member?: string | undefined;
 }
 
+/** The reason why one parameter is not in effect on one member. */
 interface Hindrance {
   readonly name: string;
   readonly member: string;
-  /** Waiting does not end it. */
+  /** True if waiting will not help, so that somebody has to act. */
   readonly isLasting: boolean;
   readonly why: string;
   readonly hint: string;
 }
 
 /**
- * The error that says why not: `failed` if somebody has to act, `unknown` if the values may still come. Null: each value is in force, or
- * only waits for a restart.
+ * Returns an error that explains why values are not in effect. Its exit code is `failed` if somebody has to
+ * act, and `unknown` if the values may still take effect. Returns null if each value is in effect, or only
+ * waits for a restart.
  */
 export function notInForce(seen: ParametersDocument, layer: Layer): CliError | null {
   const all = seen.parameters.flatMap(({ name, members }) =>
@@ -66,7 +70,8 @@ function hindranceOf(
   if (isAltered)
     return { isLasting: false, why: "the value set with ALTER SYSTEM is not reverted yet", hint };
   const rejected = fileErrors.find((each) => each.member === member);
-  // Otherwise PostgreSQL has read the value, and shows what it makes of it: a size for `wal_buffers = -1`.
+  // Without an error in the files, PostgreSQL has read the value and merely shows a derived one, such as a
+  // size for `wal_buffers = -1`.
   if (rejected === undefined) return null;
   return {
     isLasting: true,

@@ -6,17 +6,23 @@ type Parameter = ParametersDocument["parameters"][number];
 type MemberParameter = Parameter["members"][number];
 
 interface RenderOptions {
-  /** Also shows each parameter's description and accepted values. */
+  /** If true, each parameter's description and accepted values are shown too. */
   readonly isDetailed: boolean;
-  /** Printed if there are no parameters. */
+  /** The text to print if there are no parameters. */
   readonly none?: string;
-  /** Also lists the values of ALTER SYSTEM. */
+  /** If true, the values that ALTER SYSTEM has set are listed too. */
   readonly withAlterSystem?: boolean;
-  /** The terminal's width in columns. Null: no terminal, so long values follow in full below the table. */
+  /**
+   * The terminal's width in columns. Null if the output is not a terminal, in which case truncated values are
+   * repeated in full below the table.
+   */
   readonly widthMax: number | null;
 }
 
-/** One row per parameter, or one per value where members differ. Problems follow below. */
+/**
+ * Renders a table with one row for each parameter, or several rows if the members differ. Notices and
+ * problems follow below the table.
+ */
 export function renderParameters(document: ParametersDocument, options: RenderOptions): string {
   const { isDetailed, none } = options;
   const table =
@@ -42,7 +48,7 @@ function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: 
   return `${short}\nLong values are cut: 'guacamole config show NAME' shows one in full.\n`;
 }
 
-/** For output that goes to a file, or to a pager. */
+/** The maximum table width for output that goes to a file or a pager. */
 const FILE_WIDTH_MAX = 160;
 
 function longValuesOf({ name, members }: Parameter): readonly string[] {
@@ -66,7 +72,10 @@ function renderAltered({ alterSystem = [] }: ParametersDocument): string {
     .join("");
 }
 
-/** A single long value would widen every row. */
+/**
+ * The length to which values are truncated if the table is too wide, because a single long value would widen
+ * every row.
+ */
 const VALUE_MAX = 24;
 
 function cut(value: string, max: number): string {

@@ -10,7 +10,7 @@ import { renderParameters } from "./render-parameters.ts";
 
 const READ_DEADLINE_MS = 10_000;
 
-/** `guacamole config suggest` */
+/** Builds the command `guacamole config suggest`. */
 export function suggestCommand(ports: CliPorts) {
   return clientCommand("suggest")
     .summary("suggest parameters for the members' memory, cores and disks")
@@ -49,7 +49,10 @@ export function suggestCommand(ports: CliPorts) {
     });
 }
 
-/** Differences first, then values that are already in effect. */
+/**
+ * Renders the suggestions. Those that differ from the current value come first, and then those that are
+ * already in effect.
+ */
 export function renderSuggestions(document: SuggestionsDocument): string {
   const sorted = document.suggestions.toSorted((a, b) => Number(b.isDifferent) - Number(a.isDifferent));
   const machines = document.machines.map(

@@ -8,7 +8,9 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import { waitUntil } from "../client/wait.ts";
 
-/** A healthy primary needs less than a second. */
+/**
+ * How long the command waits for the primary to apply the change. A healthy primary needs less than a second.
+ */
 const TAKEN_MS_MAX = 15_000;
 
 /** `guacamole pooler admit` */
@@ -30,7 +32,7 @@ export function admitCommand(ports: CliPorts) {
       await checkNames(ports, client, options, ["hint", "role", name]);
       const admit = options.revoke !== true;
       const read = () => client.get("/v1/pooler/roles/:name", { params: { name } });
-      // An admission would wait for whichever role gets that name.
+      // An admission of a missing role would apply to whichever role gets that name later.
       if (admit && (await read()).refusal === "missing")
         throw new CliError(EXIT.refused, `There is no role '${withoutControls(name)}'. Nothing was changed.`);
       const { notices } = await client.patch("/v1/pooler", { body: { roles: { [name]: { admit } } } });

@@ -1,4 +1,4 @@
-/** The commands that end connections on all hosts. */
+/** The commands that close connections on all hosts. */
 
 import type { EndedDocument } from "../../api/pooler/connection-routes.ts";
 import { checkNames } from "../client/check-names.ts";
@@ -8,7 +8,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 
-/** The poolers are asked, and then the servers. */
+/** The deadline is long, because the API calls first the poolers and then the servers. */
 const DEADLINE_MS = 30_000;
 
 /** `guacamole pooler reconnect` */

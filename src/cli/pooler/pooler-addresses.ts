@@ -5,7 +5,10 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { Connecting } from "../status/connection-string.ts";
 import { NO_POOLER } from "./pooler-commands.ts";
 
-/** The addresses for `dsn --pooler`, and what has to be known about them. @throws {CliError} if there is no pooler. */
+/**
+ * Returns the addresses for `guacamole dsn --pooler`, and the notes that the user should see about them.
+ * @throws {CliError} if there is no pooler.
+ */
 export function poolerAddresses(
   { members, freshness }: ClusterDocument,
   { address, format }: Pick<Connecting, "format"> & { readonly address?: string },
@@ -38,7 +41,10 @@ export function poolerAddresses(
   return { poolers: named.map((each) => each.address), notes };
 }
 
-/** The mode that a connection string has to fit. Without a role it fits all: what works in transaction pooling works in session pooling. */
+/**
+ * Returns the pool mode that a connection string has to suit. Without a role, the string has to suit all
+ * roles, and what works with transaction pooling also works with session pooling.
+ */
 export function poolModeOf({ settings }: PoolerDocument, role: string | undefined): PoolMode {
   const own = new Map(Object.entries(settings.roles ?? {}).map(([name, { mode }]) => [name, mode]));
   if (role !== undefined) return own.get(role) ?? settings.mode;

@@ -40,14 +40,16 @@ import {
 
 type Settings = PoolerDocument["settings"];
 
-/** A mode for the cluster, or with `role` for that role. Null takes a role's own mode back. */
+/**
+ * A pool mode for the cluster or, if `role` is set, for that role. A null mode removes the role's own mode.
+ */
 type ModeChoice =
   | { readonly mode: PoolMode; readonly role?: undefined }
   | { readonly mode: PoolMode | null; readonly role: string };
 
 type Host = PoolerDocument["hosts"][number];
 
-/** A healthy pooler needs about a second. */
+/** How long `pooler set` waits for the poolers to apply a change. A healthy pooler needs about a second. */
 const TAKEN_MS_MAX = 15_000;
 
 export const NO_POOLER =
@@ -162,7 +164,10 @@ function choiceOf(mode: PoolMode | "default", role: string | undefined): ModeCho
   throw new CliError(EXIT.usage, "--mode default removes the pool mode of one role.", "Name it with --role.");
 }
 
-/** Says what the choice does, and on a terminal leaves time to cancel. @returns its part of the request. */
+/**
+ * Prints what the choice of a mode does, and on a terminal leaves time to cancel.
+ * @returns the fields of the request that make the choice.
+ */
 async function announce(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
@@ -192,7 +197,10 @@ function stopCommand(ports: CliPorts) {
     });
 }
 
-/** One that does not run, or is not heard, is not waited for. The result names it. */
+/**
+ * Checks whether a running pooler has not applied the settings yet. A pooler that does not run or is
+ * unreachable is not waited for, but the command's output names it.
+ */
 function isLate({ hasSettings, version }: Host): boolean {
   return !hasSettings && version !== null;
 }
@@ -250,15 +258,19 @@ function renderPoolers(document: PoolerDocument): string {
     .join("\n");
 }
 
-// The modes of pooling on the command line.
-
-/** The part of the request. Only a member that shows `isModeChosen` knows that field. */
+/**
+ * Returns the fields of the request that make the choice. `isModeChosen` is sent only to a member that has
+ * shown that field, because other members do not know it.
+ */
 function bodyOfChoice({ mode, role }: ModeChoice, { isModeChosen }: Settings) {
   if (role !== undefined) return { roles: { [role]: { mode } } };
   return { mode, ...(isModeChosen === false ? { isModeChosen: true } : {}) };
 }
 
-/** What the choice will do, before it is sent. The answer has the same, from the cluster as it is then. */
+/**
+ * Predicts the notices for the choice before it is sent. The API's response has the same notices, computed
+ * from the cluster as it is then.
+ */
 function foresee({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument): string[] {
   const before = modesOf(settings);
   const after: PoolerSpec =
@@ -273,12 +285,12 @@ function foresee({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument
   return [...new Set([...notices, ...(mode === "transaction" ? [TRANSACTION_POOLING_BREAKS] : [])])];
 }
 
-/** For the first line of `pooler show`. */
+/** Renders the cluster's pool mode for the first line of `pooler show`. */
 function renderMode({ mode, isModeChosen }: Settings): string {
   return `${mode} pooling${isModeChosen === false ? " (not chosen)" : ""}`;
 }
 
-/** A line for each mode that roles have as their own. */
+/** Renders one line for each pool mode that some roles have as their own, with the names of those roles. */
 function renderOwnModes(settings: Settings): string[] {
   const own = Object.entries(settings.roles ?? {}).filter(([, { mode }]) => mode !== undefined);
   return [...Map.groupBy(own, ([, { mode }]) => mode)].map(
@@ -302,14 +314,17 @@ function modesOf({ mode, isModeChosen, roles = {} }: Settings): PoolerSpec {
   };
 }
 
-/** The value of `--reserve`. @throws {InvalidArgumentError} */
+/** Parses the value of `--reserve`. @throws {InvalidArgumentError} */
 function reserveOption(text: string): number | "default" {
   return text === "default" ? text : wholeNumber(text);
 }
 
-/** The line of `pooler show`. None without a pooler. */
+/**
+ * Renders the line about the connection budget for `pooler show`. Without a budget and a pooler there is no
+ * such line.
+ */
 function budgetLines({ budget, hosts }: PoolerDocument): readonly string[] {
-  // A member of release 0.4.0 has no such field.
+  // The field `budget` is missing from the response of a member of release 0.4.0.
   if (budget == null)
     return hosts.length === 0 ? [] : ["connection budget: no pooler has counted the primary's connections"];
   const { used, connections, available, maxConnections, privileged, reserve, own } = budget;

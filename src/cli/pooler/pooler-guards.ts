@@ -1,4 +1,7 @@
-/** The options of `pooler set` that trade a guard for speed or for availability. */
+/**
+ * The options of `pooler set` that trade a safeguard for speed or availability: `--reset` and
+ * `--read-fallback`.
+ */
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import { UNNAMED_STATEMENTS } from "../../cluster/pooler/mode-notices.ts";
@@ -31,7 +34,7 @@ const WITHOUT_RESET =
 
 const WITH_RESET = ` With the reset, a SET ends with its transaction, without an error: put search_path and the like on the role first. ${UNNAMED_STATEMENTS}`;
 
-/** Their part of the request. */
+/** Returns the fields of the request that these options set. */
 export function guardsOf({
   reset,
   readFallback,
@@ -42,7 +45,9 @@ export function guardsOf({
   };
 }
 
-/** Says what is given up and who is put out, and on a terminal leaves time to cancel. */
+/**
+ * Prints which safeguard is given up and which clients are affected, and on a terminal leaves time to cancel.
+ */
 export async function announceGuards(
   ports: CliPorts,
   options: GuardOptions,
@@ -63,12 +68,15 @@ export async function announceGuards(
   if (losses !== "") await warnFirst(ports, options, "This changes all poolers.", losses);
 }
 
-/** A session's connection is reset in any case. */
+/**
+ * Checks whether the reset is off while some role has transaction pooling. With session pooling, a server
+ * connection is reset in any case.
+ */
 export function lacksReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
   return reset === false && [{ mode }, ...Object.values(roles)].some((each) => each.mode === "transaction");
 }
 
-/** For the line of settings: only those that are not the default. */
+/** Renders the safeguards whose values are not the default, for the line of settings in `pooler show`. */
 export function renderGuards(settings: PoolerDocument["settings"]): string {
   return `${lacksReset(settings) ? " · no reset between clients" : ""}${settings.readFallback === "none" ? " · no readers on the primary" : ""}`;
 }

@@ -2,7 +2,7 @@ import type { Argument, CommandUnknownOpts, Option } from "@commander-js/extra-t
 import type { CompletionCommand, Values } from "./completion.ts";
 import { kindOf } from "./completion-values.ts";
 
-/** What a shell can complete, from the commands' own definitions. */
+/** Derives what a shell can complete from the definitions of a command and all its subcommands. */
 export function completionsOf(command: CommandUnknownOpts, path = ""): CompletionCommand[] {
   const shown = command.createHelp().visibleCommands(command);
   const children = shown.filter((each) => command.commands.includes(each));
@@ -30,7 +30,7 @@ function placeholderOf({ flags }: Option): string {
 
 function valuesOf({ argChoices }: Pick<Argument | Option, "argChoices">, placeholder: string): Values | null {
   if (argChoices !== undefined) return { choices: argChoices };
-  // The argument of `config set` is NAME=VALUE.
+  // The argument of `config set` has the form NAME=VALUE, so a parameter name is completed with `=`.
   if (placeholder === "values") return { kind: "parameter", suffix: "=" };
   const kind = kindOf(placeholder);
   return kind === null ? null : { kind };

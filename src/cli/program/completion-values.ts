@@ -1,13 +1,16 @@
-/** Completes names that only the cluster knows. */
+/**
+ * Provides shell completion for names that must be fetched from the cluster, such as those of members and
+ * roles.
+ */
 import { Argument, Command } from "@commander-js/extra-typings";
 import { openClient } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 
-/** TAB must not wait for a member that hangs. */
+/** The deadline is short, because pressing TAB must not block on a member that hangs. */
 const deadlineMs = 1_500;
 
-/** By the placeholder of an option or argument. */
+/** The functions that fetch each kind of name, keyed by the placeholder of an option or argument. */
 const KINDS = {
   member: (client) => client.get("/v1/members", { deadlineMs }),
   parameter: async (client) =>
@@ -18,13 +21,19 @@ const KINDS = {
 
 type Kind = keyof typeof KINDS;
 
-/** The kind of a placeholder such as `member` or `members`. Null: it cannot be completed. */
+/**
+ * Returns the kind of name for a placeholder such as `member` or `members`, or null if the placeholder cannot
+ * be completed.
+ */
 export function kindOf(placeholder: string): Kind | null {
   const name = placeholder.replace(/s$/, "");
   return name in KINDS ? (name as Kind) : null;
 }
 
-/** `guacamole complete`, for the scripts of `guacamole completion`. Prints nothing if no member answers. */
+/**
+ * Defines `guacamole complete`, which the scripts from `guacamole completion` call. It prints no names if no
+ * member answers.
+ */
 export function completeCommand(ports: CliPorts) {
   return new Command("complete")
     .summary("print names, for the script of 'guacamole completion'")

@@ -1,20 +1,26 @@
 /** A command, with everything that a shell can complete after it. */
 export interface CompletionCommand {
-  /** `""` for the program itself, `member add` for a subcommand. */
+  /** The command's words: `""` for the program itself, or for example `member add` for a subcommand. */
   readonly path: string;
+  /** The names of the command's subcommands and long options. */
   readonly words: readonly string[];
-  /** The values of each option by its name, and under `""` those of the arguments. */
+  /**
+   * The possible values of each option, keyed by the option's name. The key `""` holds the values of the
+   * command's arguments.
+   */
   readonly values: ReadonlyMap<string, Values>;
 }
 
-/** A fixed list, or names from the cluster. */
+/**
+ * The values that can be completed: either a fixed list, or a kind of name that is fetched from the cluster.
+ */
 export type Values =
   | { readonly choices: readonly string[] }
   | { readonly kind: string; readonly suffix?: string };
 
 export type Shell = "bash" | "zsh" | "fish";
 
-/** Writes a shell's completion script. */
+/** Renders the completion script for a shell. */
 export function renderCompletion(shell: Shell, commands: readonly CompletionCommand[]): string {
   if (shell === "fish") return renderFish(commands);
   const bash = renderBash(commands);

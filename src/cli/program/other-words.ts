@@ -1,9 +1,9 @@
-/** Suggests the right command for commands of other tools, and for similar names. */
+/** Suggests the right guacamole command when the user types a command of another tool, or a similar name. */
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 
-/** By the typed words. */
+/** The command to suggest, keyed by the words that the user typed. */
 const INSTEAD: Readonly<Record<string, string>> = {
-  // patronictl
+  // These are commands of patronictl.
   list: "guacamole status",
   reinit: "guacamole member reinit MEMBER",
   "edit-config": "guacamole spec edit",
@@ -12,12 +12,12 @@ const INSTEAD: Readonly<Record<string, string>> = {
   reload: "guacamole member reload MEMBER",
   remove: "guacamole member remove MEMBER",
   query: 'psql "$(guacamole dsn --format libpq)"',
-  // pg_autoctl, repmgr, kubectl
+  // These are commands of pg_autoctl, repmgr and kubectl.
   show: "guacamole status",
   promote: "guacamole switchover MEMBER",
   logs: "guacamole events",
   get: "guacamole status",
-  // Names that other groups of commands use
+  // These are verbs that other command groups use, or that a user might expect.
   "role create": "guacamole role set ROLE",
   "role add": "guacamole role set ROLE",
   "role alter": "guacamole role set ROLE",
@@ -30,7 +30,10 @@ const INSTEAD: Readonly<Record<string, string>> = {
   "token delete": "guacamole token revoke TOKEN",
 };
 
-/** Null: every word is known, or there is no suggestion. */
+/**
+ * Returns an error message with a suggestion for the first unknown command in `argv`. Returns null if every
+ * command is known, or if there is nothing to suggest.
+ */
 export function explainWords(program: CommandUnknownOpts, argv: readonly string[]): string | null {
   let command = program;
   const path: string[] = [];

@@ -1,11 +1,12 @@
+/** Defines the commands that run a long-lived process: `run`, `supervise` and `demo`. */
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** Called with the process's exit code. */
+/** A callback that receives the exit code of the process. */
 type Finish = (exitCode: number) => void;
 
-/** `guacamole run` */
+/** Defines `guacamole run`. */
 export function runCommand(ports: CliPorts, finish: Finish) {
   return new Command("run")
     .summary("run guacamole on this host, beside its PostgreSQL")
@@ -20,7 +21,7 @@ export function runCommand(ports: CliPorts, finish: Finish) {
     .action(async (options) => finish(await ports.run({ configPath: options.config ?? null })));
 }
 
-/** `guacamole supervise` */
+/** Defines `guacamole supervise`. */
 export function superviseCommand(ports: CliPorts, finish: Finish) {
   return new Command("supervise")
     .summary("run the supervisor, which controls PostgreSQL ('run' starts it automatically)")
@@ -69,7 +70,7 @@ function secondsToStop(text: string): number {
   throw new InvalidArgumentError(`Must be a whole number from 1 to ${STOP_SECONDS_MAX}.`);
 }
 
-/** `guacamole demo` */
+/** Defines `guacamole demo`. */
 export function demoCommand(ports: CliPorts, finish: Finish) {
   return new Command("demo")
     .summary("try a cluster on this machine: two failures, no data loss")

@@ -1,18 +1,20 @@
 /**
- * The commands that run as long as their host. They do not load the code for the other commands, which would stay in
- * memory.
+ * A reduced command line for `run` and `supervise`, whose processes run as long as their host. It avoids
+ * loading the code of the other commands, which would stay in memory.
  */
 import { Command } from "@commander-js/extra-typings";
 import type { CliPorts } from "../client/ports.ts";
 import { runCommand, superviseCommand } from "./process-commands.ts";
 import { runCommandLine, settle } from "./run-command-line.ts";
 
-/** Whether this command line is for `runProcessProgram`. */
+/**
+ * Checks whether the command line is `run` or `supervise`, and should therefore go to `runProcessProgram`.
+ */
 export function runsProcess([command]: readonly string[]): boolean {
   return command === "run" || command === "supervise";
 }
 
-/** `runProgram` for `run` and `supervise`. */
+/** Does the same as `runProgram`, but knows only the commands `run` and `supervise`. */
 export function runProcessProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
   return runCommandLine(ports, argv, (own, finish) =>
     settle(

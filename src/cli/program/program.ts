@@ -78,10 +78,11 @@ Exit codes:
 `;
 
 /**
- * Defines the command line. `finish` gets the exit code of the commands that run a process.
+ * Defines the whole command line. A command that chooses its own exit code, such as one that runs a process,
+ * passes that code to `finish`.
  *
- * Parsing throws (`CommanderError`, `CliError`) and never ends the process. `runProgram` turns errors into an exit
- * code.
+ * Parsing throws a `CommanderError` or a `CliError`, and never exits the process. `runProgram` turns these
+ * errors into an exit code.
  */
 export function createProgram(
   ports: CliPorts,
@@ -177,7 +178,7 @@ export function runProgram(ports: CliPorts, argv: readonly string[]): Promise<nu
   return runCommandLine(ports, argv, (own, finish) => createProgram(own, finish, argv));
 }
 
-/** `guacamole version` */
+/** Defines `guacamole version`. */
 function versionCommand(ports: CliPorts) {
   return new Command("version")
     .summary("print the version")

@@ -8,7 +8,8 @@ import { withoutControls } from "../client/render-table.ts";
 /**
  * Runs one command line (without the program's name), and returns the exit code.
  *
- * @param create defines the program. `finish` takes the exit code of the commands that run a process.
+ * @param create defines the program. A command that chooses its own exit code, such as one that runs a
+ * process, passes that code to `finish`.
  */
 export async function runCommandLine(
   ports: CliPorts,
@@ -59,9 +60,10 @@ function isJsonWanted(argv: readonly string[]): boolean {
 }
 
 /**
- * Sets how subcommands exit and where they write, which they do not inherit.
+ * Configures how a command and all its subcommands exit and where they write, because subcommands do not
+ * inherit these settings.
  *
- * @param explain a better message for an unknown command; null: there is none.
+ * @param explainUnknown returns a better error message for an unknown command, or null if there is none.
  */
 export function settle(
   command: CommandUnknownOpts,
@@ -70,7 +72,8 @@ export function settle(
 ): CommandUnknownOpts {
   command
     .exitOverride()
-    // Descriptions of commands are wrapped also beside the longest commands.
+    // This lower minimum makes the help wrap descriptions even when the longest command names leave only a
+    // narrow column.
     .configureHelp({ minWidthToWrap: 30 })
     .configureOutput({
       writeOut: (text) => ports.terminal.out(text),

@@ -1,23 +1,29 @@
-/** The terminal. Only this file uses stdout and stderr. */
+/** The command line's access to the terminal. Only this file uses stdout and stderr. */
 export interface Terminal {
-  /** Stdout is a terminal. */
+  /** Whether both stdout and stderr are terminals. */
   readonly isInteractive: boolean;
-  /** Stdin is no terminal, so nobody can answer a question. */
+  /** Whether stdin is not a terminal, in which case nobody can answer a question. */
   readonly isInputPiped?: boolean;
-  /** Stdout shows colors, and nobody has switched them off (`NO_COLOR`). */
+  /** Whether stdout can show colors, and the user has not disabled them with `NO_COLOR`. */
   readonly hasColors: boolean;
-  /** The terminal's width; null: no terminal, or unknown. Read again at each call. */
+  /**
+   * Returns the terminal's current width in columns. Returns null if stdout is not a terminal, or if the
+   * width is unknown.
+   */
   widthMax(): number | null;
-  /** Results. */
+  /** Writes results to stdout. */
   out(text: string): void;
-  /** Progress and errors. */
+  /** Writes progress and errors to stderr. */
   err(text: string): void;
 }
 
-/** Output that a slow reader of a pipe has not taken yet. It would be lost if the process ended. */
+/**
+ * The writes that a slow reader of a pipe has not consumed yet. Their output would be lost if the process
+ * exited.
+ */
 const unwritten = new Set<Promise<void>>();
 
-/** If the reader ends (`| head`), there is no stack trace. */
+/** Ignores `EPIPE`, so that no stack trace is printed when the reader of a pipe exits, as with `| head`. */
 function unlessReaderGone(error: NodeJS.ErrnoException): void {
   if (error.code !== "EPIPE") throw error;
 }
@@ -29,12 +35,15 @@ function write(stream: NodeJS.WriteStream, text: string): void {
   void written.then(() => unwritten.delete(written));
 }
 
-/** Resolves when the reader has received all output, or is gone. */
+/** Resolves when the reader of stdout and stderr has received all output, or has exited. */
 export async function allWritten(): Promise<void> {
   await Promise.all(unwritten);
 }
 
-/** This process's terminal. Its streams are opened at their first use: a member and a supervisor have none, and would keep 0.7 MB each. */
+/**
+ * Returns this process's terminal. The streams are opened at their first use, because a member and a
+ * supervisor have no terminal, and would each hold 0.7 MB for it.
+ */
 export function processTerminal(): Terminal {
   return {
     get isInteractive() {

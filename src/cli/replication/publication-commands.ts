@@ -13,7 +13,7 @@ import { awaitDropped, renderEntries, renderOutcome } from "./replicated-entry.t
 const PATH = "/v1/replication/publications";
 const ONE = `${PATH}/:database/:name` as const;
 
-/** `guacamole publication` */
+/** Builds the command `guacamole publication`. */
 export function publicationCommand(ports: CliPorts) {
   return new Command("publication")
     .summary("logical replication: manage publications")
@@ -74,7 +74,8 @@ Examples:
       const client = await openClient(ports, options);
       const params = { database, name };
       if (options.dryRun === true) {
-        // Release 0.3.0 ignores `dryRun` here, and would make the change.
+        // The feature level is checked first, because a member of release 0.3.0 ignores `dryRun` on this
+        // endpoint, and would make the change.
         if ((await client.get("/v1/consensus")).featureLevel < 6)
           throw new CliError(EXIT.refused, "There is no dry run until the upgrade of guacamole is finished.");
         const tried = await client.put(ONE, { params, body, query: { dryRun: true } });
@@ -114,7 +115,10 @@ const TABLE = new RegExp(
   "is",
 );
 
-/** A name in double quotes is taken as SQL takes it. Any other stays as it is, with its case. */
+/**
+ * Parses a name. A name in double quotes is unquoted as in SQL. Any other name is taken as it is, including
+ * its case.
+ */
 function nameOf(text: string): string {
   const name = text.trim();
   return new RegExp(`^${QUOTED}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
@@ -122,7 +126,10 @@ function nameOf(text: string): string {
 
 type Tables = Sent<NonNullable<PublicationRequest["tables"]>>;
 
-/** `shop.orders(id, total) where total > 0`. Without a schema: public. */
+/**
+ * Parses the values of `--table`, such as `shop.orders(id, total) where total > 0`. The default schema is
+ * `public`.
+ */
 export function tablesOf(texts: readonly string[]): Tables {
   const tables: { [schema: string]: Tables[string] } = {};
   for (const text of texts) {

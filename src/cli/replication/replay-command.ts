@@ -3,7 +3,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 
-/** `guacamole member replay` */
+/** Builds the command `guacamole member replay`. */
 export function replayCommand(ports: CliPorts) {
   return clientCommand("replay")
     .summary("replay a delayed standby up to a point in time, and pause it there")
@@ -45,7 +45,10 @@ export function replayCommand(ports: CliPorts) {
     });
 }
 
-/** @throws {CliError} if it is no time. */
+/**
+ * Converts the value of `--until` to a timestamp in UTC.
+ * @throws {CliError} if the text is not a valid time.
+ */
 function inUtc(text: string): string {
   const read = parseInstant(withZone(text));
   if (!read.ok) throw new CliError(EXIT.usage, `--until ${read.error}`);

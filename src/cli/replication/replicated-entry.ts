@@ -1,4 +1,7 @@
-/** Shared by `guacamole publication` and `guacamole subscription`. */
+/**
+ * The code that `guacamole publication` and `guacamole subscription` share. An *entry* is one declared
+ * publication or subscription.
+ */
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { didYouMean } from "../../base/nearest.ts";
@@ -10,11 +13,11 @@ import { waitUntil } from "../client/wait.ts";
 export interface Entry extends DeclaredDocument {
   readonly database: string;
   readonly name: string;
-  /** Null: it is being dropped. */
+  /** The entry's desired state. Null if the entry is being dropped. */
   readonly wish: object | null;
 }
 
-/** The parameters of an entry's path. */
+/** The path parameters that identify an entry in the API. */
 export interface Place {
   readonly database: string;
   readonly name: string;
@@ -24,13 +27,16 @@ export function isAt({ database, name }: Place, entry: Entry): boolean {
   return entry.database === database && entry.name === name;
 }
 
-/** As `didYouMean`, among the entries of the same database. */
+/** Returns a `didYouMean` suggestion from the entries of the same database. */
 export function similarEntry({ database, name }: Place, all: readonly Entry[]): string {
   const names = all.flatMap((each) => (each.database === database ? each.name : []));
   return didYouMean(name, names);
 }
 
-/** What `set` has done, in a line. @param all the entries before it. */
+/**
+ * Renders one line that says whether `set` has added an entry, changed it, or left it as it was.
+ * @param all the entries before the change.
+ */
 export function renderOutcome(
   noun: string,
   saved: Entry,
@@ -44,9 +50,9 @@ export function renderOutcome(
 }
 
 /**
- * Waits until the primary has dropped an entry, so that the same name can be set anew.
+ * Waits until the primary has dropped an entry, so that the same name can be declared again.
  *
- * @param left the answer to the drop.
+ * @param left the entries that the API returned for the drop request.
  */
 export async function awaitDropped<One extends Entry>(
   ports: CliPorts,
@@ -58,7 +64,7 @@ export async function awaitDropped<One extends Entry>(
   return isDropped(left) ? left : waitUntil(ports, DECLARED_MS_MAX, list, isDropped);
 }
 
-/** A table, with the reason where something is not as declared. */
+/** Renders the entries as a table, with the reason for each entry that is not as declared. */
 export function renderEntries<One extends Entry>(
   noun: string,
   heads: readonly string[],

@@ -14,10 +14,13 @@ import { YES } from "../client/warn-first.ts";
 const PATH = "/v1/replication/slots";
 const CONSUMERS = "/v1/replication/consumers";
 const CONSUMER = `${CONSUMERS}/:database/:name` as const;
-/** The primary checks its slots within seconds. */
+/**
+ * How long a command waits for the primary to create or drop a slot. The primary checks its slots every few
+ * seconds.
+ */
 const MADE_MS_MAX = 15_000;
 
-/** `guacamole slot` */
+/** Builds the command `guacamole slot`. */
 export function slotCommand(ports: CliPorts) {
   return new Command("slot")
     .summary("manage replication slots that survive a failover")
@@ -39,7 +42,7 @@ function listCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const slots = await client.get(PATH);
-      // JSON and YAML list physical slots only.
+      // Logical slots are listed only in the table. JSON and YAML output has only the physical slots.
       const consumers = options.output === "table" ? await client.get(CONSUMERS) : [];
       printResult(ports, options.output, slots, (all) => {
         if (consumers.length === 0) return renderSlots(all);
@@ -109,7 +112,10 @@ function removeCommand(ports: CliPorts) {
     });
 }
 
-/** @throws {CliError} `unknown` with the reason, if the primary does not have it in time. */
+/**
+ * Waits until the primary has a physical slot.
+ * @throws {CliError} `unknown`, with the reason, if the primary does not have the slot in time.
+ */
 async function awaitSlot(ports: CliPorts, client: Client, name: string): Promise<SlotsDocument> {
   const read = async () => {
     const { reign } = await client.get("/v1/cluster");
@@ -131,7 +137,10 @@ async function awaitSlot(ports: CliPorts, client: Client, name: string): Promise
   );
 }
 
-/** @throws {CliError} `unknown` with the reason, if the primary does not have it in time. */
+/**
+ * Waits until the primary has a logical slot.
+ * @throws {CliError} `unknown`, with the reason, if the primary does not have the slot in time.
+ */
 async function awaitConsumer(
   ports: CliPorts,
   client: Client,
@@ -139,7 +148,8 @@ async function awaitConsumer(
   name: string,
 ): Promise<ConsumerDocument[]> {
   const problem = await slotProblem(ports, client, database, name);
-  // A slot that the primary has is listed with its standbys, or at least not as missing.
+  // A slot that the primary has is listed with its standbys. Without standbys, it at least has no problem
+  // that says it is missing.
   const isMade = (all: readonly ConsumerDocument[]) =>
     all.some(
       ({ slot, members, problem: why }) =>
@@ -155,7 +165,10 @@ async function awaitConsumer(
   );
 }
 
-/** Waits until the primary has checked a declared slot. Null: it is as declared. */
+/**
+ * Waits until the primary has checked a declared logical slot, and returns the slot's problem. Null if the
+ * slot is as declared.
+ */
 async function slotProblem(
   ports: CliPorts,
   client: Client,
@@ -164,7 +177,7 @@ async function slotProblem(
 ): Promise<string | null> {
   const read = () =>
     client.get(CONSUMER, { params: { database, name } }).catch((error: unknown) => {
-      // A member of 0.3.0 does not have this endpoint.
+      // A member of release 0.3.0 does not have this endpoint.
       if (isProblem(error, "method-not-allowed")) return { state: "in-force", reason: null };
       throw error;
     });

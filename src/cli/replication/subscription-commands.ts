@@ -14,7 +14,7 @@ import { awaitDropped, isAt, renderEntries, renderOutcome, similarEntry } from "
 const PATH = "/v1/replication/subscriptions";
 const ONE = `${PATH}/:database/:name` as const;
 
-/** `guacamole subscription` */
+/** Builds the command `guacamole subscription`. */
 export function subscriptionCommand(ports: CliPorts) {
   return new Command("subscription")
     .summary("logical replication: manage subscriptions")
@@ -41,7 +41,10 @@ function listCommand(ports: CliPorts) {
     });
 }
 
-/** Subscriptions that are dropped or were made by SQL have no row, so their warnings name them. */
+/**
+ * Returns the text of the cluster's warnings with these codes. Subscriptions that were dropped, or created
+ * with SQL, have no row in the list, so only their warnings name them.
+ */
 async function warningsOf(client: Client, codes: readonly string[]): Promise<string> {
   const { warnings } = await client.get("/v1/cluster");
   return warnings
@@ -191,14 +194,20 @@ async function showChanged(
   printResult(ports, options.output, shown, (one) => outcome + render([one]));
 }
 
-/** `host:port,host:port/database`, or a database of this cluster. */
+/**
+ * Parses the value of `--from`, which is `host:port,host:port/database`, or only the name of a database of
+ * this cluster.
+ */
 function sourceOf(text: string): Pick<SubscriptionRequest["source"], "hosts" | "database"> {
   const at = text.lastIndexOf("/");
   if (at === -1) return { database: text };
   return { hosts: text.slice(0, at).split(","), database: text.slice(at + 1) };
 }
 
-/** Null: none was given. */
+/**
+ * Reads the publisher's password from standard input, or prompts for it. Returns null if no password was
+ * given.
+ */
 async function passwordOf(
   ports: CliPorts,
   isStdin: boolean,

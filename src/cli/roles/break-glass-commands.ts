@@ -12,7 +12,7 @@ import { requestCommand } from "./break-glass-request.ts";
 
 const PATH = "/v1/access/break-glass";
 
-/** `guacamole break-glass …` */
+/** Builds `guacamole break-glass` with its subcommands. */
 export function breakGlassCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return new Command("break-glass")
     .summary("emergency superuser access that expires automatically")

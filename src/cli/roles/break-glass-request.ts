@@ -1,4 +1,7 @@
-/** `guacamole break-glass request`: returns when the login works, and prints the command for it. */
+/**
+ * The command `guacamole break-glass request`. It waits until the login works, and prints the `psql` command
+ * for it.
+ */
 import type { BreakGlassDocument, NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
@@ -11,7 +14,7 @@ import { connectionString, quoteForShell } from "../status/connection-string.ts"
 
 const PATH = "/v1/access/break-glass";
 
-/** Each member creates the login within a second or two. */
+/** How long the command waits for the login. The members usually enable it within a second or two. */
 const LOGIN_MS_MAX = 15_000;
 
 export function requestCommand(ports: CliPorts) {
@@ -34,7 +37,7 @@ export function requestCommand(ports: CliPorts) {
         body: { reason: options.reason, address: options.from, durationSeconds: options.for },
         takesKey: false,
       });
-      // Nobody else knows the password, so it is printed even if the wait fails.
+      // The password is stored nowhere, so it is printed even if the wait fails.
       const seen = await awaitLogin(ports, client, made, options.wait);
       printResult(ports, options.output, { ...made, ...seen.grant }, () => renderNew(made, seen));
     });
@@ -42,7 +45,7 @@ export function requestCommand(ports: CliPorts) {
 
 interface Seen {
   readonly grant: Partial<BreakGlassDocument>;
-  /** Null: no member has reported the address of its PostgreSQL. */
+  /** The cluster's status, with the addresses for the `psql` command. Null if it could not be read. */
   readonly cluster: ClusterDocument | null;
   /** Whether the login works on the primary. */
   readonly isOpen: boolean;
@@ -93,12 +96,12 @@ function renderNew(made: NewBreakGlassDocument, { cluster, isOpen }: Seen): stri
   ].join("\n");
 }
 
-/** The whole command: in an emergency nobody should have to put it together. */
+/** Returns the complete `psql` command, because in an emergency nobody should have to put it together. */
 function psqlLine({ role, password }: NewBreakGlassDocument, cluster: ClusterDocument): string {
   const dsn = connectionString(cluster, {
     user: role,
     database: "postgres",
-    // Without a primary a standby can still be read.
+    // Without a primary, the user can still read from a standby.
     role: cluster.reign === null ? "any" : "primary",
     format: "libpq",
     more: { sslmode: "require" },

@@ -13,7 +13,7 @@ import { grantCommand, grantPhrases } from "./grant-command.ts";
 
 const ONE = "/v1/access/databases/:name";
 
-/** `guacamole database` */
+/** Builds `guacamole database` with its subcommands. */
 export function databaseCommand(ports: CliPorts) {
   const databases = declaredCommands(ports, {
     noun: "database",
@@ -45,7 +45,7 @@ export function databaseCommand(ports: CliPorts) {
     .addCommand(databases.forget);
 }
 
-/** `set` with its options, whose types `requestOf` uses. */
+/** Builds the subcommand `set` without its action, so that `requestOf` can use the types of its options. */
 function setOptions() {
   return declaringCommand("set")
     .summary("create or change a database")
@@ -78,6 +78,7 @@ function setOptions() {
 type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
 type Privilege = NonNullable<DatabaseRequest["privileges"]>[string][number];
 
+/** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
 function namesOf(name: string, options: SetOptions): Names {
   const schemas = pairs(options.schema, ":", "");
   const owners = Object.values(schemas).filter((role) => role !== "");
@@ -93,8 +94,8 @@ function namesOf(name: string, options: SetOptions): Names {
 }
 
 /**
- * A new field of a database needs an option here, or an entry in the list of those without one. Otherwise this does
- * not compile.
+ * Converts the options to a request. A new field of a database needs an option in this function, or an entry
+ * in the `Exclude` list below. Otherwise the function does not compile.
  */
 function requestOf(options: SetOptions): DatabaseRequest {
   const { owner, encoding, locale, template, connectionLimit } = options;
@@ -114,7 +115,8 @@ function requestOf(options: SetOptions): DatabaseRequest {
       ...each(options.withoutSchemas, null),
     },
     privileges: mapValues(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
-    // Others are set by `database grant`, `publication`, `subscription` and `slot`.
+    // The excluded fields are set by other commands: `database drop`, `database grant`, `publication`,
+    // `subscription` and `slot`.
   } satisfies Record<
     Exclude<
       keyof DatabaseRequest,
@@ -124,7 +126,7 @@ function requestOf(options: SetOptions): DatabaseRequest {
   >);
 }
 
-/** The declaration in one line. */
+/** Formats the declaration of a database as one line. */
 function summaryOf({ wish }: DatabaseDocument): string {
   const { state, settings = {}, extensions = {}, schemas = {}, privileges = {}, ...others } = wish;
   const { defaultPrivileges: _, publications = {}, subscriptions = {}, logicalSlots = {}, ...rest } = others;

@@ -1,4 +1,7 @@
-/** Shared by `guacamole role` and `guacamole database`: list, show, drop and forget, and the sending of changes. */
+/**
+ * What `guacamole role` and `guacamole database` share: the subcommands `list`, `show`, `drop` and `forget`,
+ * and the sending of changes.
+ */
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
@@ -20,7 +23,9 @@ import { warnFirst, YES } from "../client/warn-first.ts";
 
 interface Item extends DeclaredDocument {
   readonly name: string;
+  /** The desired state of the role or database. */
   readonly wish: object;
+  /** True if a drop applies only to the present role, and not to a later role of the same name. */
   readonly isOnce?: boolean;
 }
 
@@ -33,32 +38,39 @@ interface Items {
 /** What `summaryOf` returns for a role or database that is to be dropped. */
 export const ABSENT = "absent";
 
+/** What differs between the commands for roles and those for databases. */
 export interface DeclaredNoun<One extends Item, Many extends Items, Request = never> {
   readonly noun: "role" | "database";
   readonly example: string;
-  /** The help of `drop`. */
+  /** The help text of `drop`. */
   readonly dropText: string;
-  /** The warning before a drop. */
+  /** Returns the warning that is shown before a drop. */
   readonly dropWarning: (name: string) => string;
   readonly readAll: (client: Client) => Promise<Many>;
   readonly read: (client: Client, name: string) => Promise<One>;
   readonly patch: (client: Client, name: string, body: Request) => Promise<One>;
   readonly forget: (client: Client, name: string) => Promise<Many>;
   readonly itemsOf: (many: Many) => readonly One[];
-  /** The declaration in one line. */
+  /** Formats the declaration as one line. */
   readonly summaryOf: (one: One) => string;
-  /** Further lines for `show`. */
+  /** Returns further lines for `show`. */
   readonly detailsOf?: (one: One) => string;
   readonly afterForget?: (client: Client, name: string) => Promise<void>;
 }
 
-/** The names in a command. The first is that of the role or database itself. */
+/**
+ * The object names in a command, which are checked for typing errors. The first is the name of the role or
+ * database itself.
+ */
 export type Names = readonly [Named, ...Named[]];
 
 /** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
 export type Change<Request> = (names: Names, options: WaitOptions, body: Request) => Promise<void>;
 
-/** The same for a change that `send` makes. `done` says what it does to one that exists, if the declaration does not show that. */
+/**
+ * Like `Change`, but the callback `send` makes the request. `done` is the verb for the result line if the
+ * object existed, for a change that the declaration does not show.
+ */
 export type ChangeBy<One> = (
   names: Names,
   options: WaitOptions,
@@ -152,19 +164,25 @@ const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {
   unknown: "may not be applied yet",
 };
 
-/** What a change has done to a role or database that existed. A masked value may differ without showing it. */
+/**
+ * Returns the verb that says what a change has done to an existing role or database. A masked value may have
+ * changed invisibly, so with one the verb never claims that nothing changed.
+ */
 function verbOf(before: Item | null, { wish }: Item): string {
   if (before === null) return "Now managing";
   if (before.state !== "in-force" || !isSameJson(before.wish, wish)) return "Changed";
   return JSON.stringify(wish).includes(MASK) ? "Applied the settings of" : "Nothing changed for";
 }
 
-/** Whether a later role of this name is dropped too. */
+/** Checks whether the drop also applies to later roles of the same name. */
 function isKeptAbsent({ noun }: { readonly noun: string }, { isOnce }: Item): boolean {
   return noun === "role" && isOnce !== true;
 }
 
-/** @param existed before this command's drop. Undefined: that is not known. */
+/**
+ * Renders one role or database with its state.
+ * @param existed whether the object existed before this command dropped it. Undefined if that is not known.
+ */
 function renderOne<One extends Item, Many extends Items>(
   kind: DeclaredNoun<One, Many>,
   one: One,

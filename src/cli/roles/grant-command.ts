@@ -1,4 +1,4 @@
-/** `guacamole database grant`: privileges on present and future objects. */
+/** The command `guacamole database grant`, which sets privileges on present and future objects. */
 
 import { Option } from "@commander-js/extra-typings";
 import type { DatabaseRequest } from "../../api/roles/database-documents.ts";
@@ -17,7 +17,6 @@ import { checkedByServer } from "../client/typed-client.ts";
 import { COMMITTED, withWait } from "../client/wait.ts";
 import type { Change } from "./declared-commands.ts";
 
-/** `guacamole database grant` */
 export function grantCommand(change: Change<DatabaseRequest>) {
   const command = clientCommand("grant")
     .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
@@ -91,7 +90,7 @@ function isMade(kind: string): kind is MadeKind {
   return (MADE_KINDS as readonly string[]).includes(kind);
 }
 
-/** The privileges, one phrase for each kind of object. */
+/** Formats the declared privileges in a database, with one phrase for each object and role. */
 export function grantPhrases({ schemas = {}, defaultPrivileges = {} }: DatabaseRequest): readonly string[] {
   const inSchemas = Object.entries(schemas).flatMap(([schema, wish]) => [
     ...phrases(`schema ${schema}`, wish?.privileges ?? {}),

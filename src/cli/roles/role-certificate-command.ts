@@ -17,10 +17,13 @@ import { seconds } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 
 const PATH = "/v1/access/roles/:name/certificate";
-/** Members check for revoked certificates every five seconds. */
+/**
+ * How long `revoke` waits until all members refuse the certificate. Members check for revoked certificates
+ * every five seconds.
+ */
 const REFUSED_MS_MAX = 20_000;
 
-/** `guacamole role certificate …` */
+/** Builds `guacamole role certificate` with its subcommands. */
 export function roleCertificateCommand(ports: CliPorts) {
   return new Command("certificate")
     .summary("client certificates for PostgreSQL roles, signed by the cluster's CA")
@@ -135,7 +138,10 @@ export async function warnOfValidCertificates(ports: CliPorts, client: Client, n
   ports.terminal.err(renderLines([`Certificates of ${name} that still work: ${count}. ${hint}`]));
 }
 
-/** Accepts a part of the serial number, capitals and colons, as OpenSSL prints them. */
+/**
+ * Returns the complete serial number for a unique prefix of it. Capitals and colons, as OpenSSL prints them,
+ * are accepted.
+ */
 async function wholeSerial(client: Client, name: string, serial: string): Promise<string> {
   const wanted = serial.replaceAll(":", "").toLowerCase();
   const { certificates } = await client.get(PATH, { params: { name } });
@@ -151,7 +157,10 @@ async function wholeSerial(client: Client, name: string, serial: string): Promis
   );
 }
 
-/** @throws {CliError} `unknown` if a member does not confirm the revocation in time. */
+/**
+ * Waits until every member refuses the role's revoked certificates.
+ * @throws {CliError} `unknown` if a member does not confirm the revocation in time.
+ */
 async function awaitRefused(
   ports: CliPorts,
   client: Client,
@@ -175,9 +184,12 @@ interface Named {
   readonly ca: string;
 }
 
-/** Saves the key before the request, so that a signed certificate never lacks its key. */
+/**
+ * Creates or reuses the key, and returns the file paths and the certificate request. A new key is saved
+ * before the request is sent, so that a signed certificate never lacks its key.
+ */
 async function prepare(ports: CliPorts, name: string, directory: string) {
-  // A role may be called `../x`.
+  // A role may be called `../x`, so its name is not used as a file name unchanged.
   const base = name.replace(/[^A-Za-z0-9_-]/g, "_");
   const at = (file: string) => join(directory, file);
   const named: Named = { key: at(`${base}.key`), certificate: at(`${base}.crt`), ca: at("ca.crt") };
@@ -195,9 +207,9 @@ async function prepare(ports: CliPorts, name: string, directory: string) {
   }
 }
 
-/** Writes a file atomically. It gets its final mode before it is in place. */
+/** Writes a file atomically. The file has its final mode before it gets its final name. */
 async function write(path: string, text: string, mode: number): Promise<void> {
-  // An unpredictable name, so that nobody can prepare a file there.
+  // The temporary name is unpredictable, so that nobody can create a file or link there beforehand.
   const aside = `${path}.${crypto.randomUUID()}.new`;
   const file = await open(aside, "wx", mode);
   try {

@@ -17,7 +17,7 @@ import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands
 
 const ONE = "/v1/access/roles/:name";
 
-/** `guacamole role` */
+/** Builds `guacamole role` with its subcommands. */
 export function roleCommand(ports: CliPorts) {
   const roles = declaredCommands(ports, {
     noun: "role",
@@ -55,7 +55,7 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(roles.forget);
 }
 
-/** `set` with its options, whose types `requestOf` uses. */
+/** Builds the subcommand `set` without its action, so that `requestOf` can use the types of its options. */
 function setOptions() {
   return declaringCommand("set")
     .summary("create or change a role")
@@ -116,6 +116,7 @@ function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
 
 type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
 
+/** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
 function namesOf(name: string, options: SetOptions): Names {
   return [
     ["hint", "role", name],
@@ -126,8 +127,8 @@ function namesOf(name: string, options: SetOptions): Names {
 }
 
 /**
- * A new field of a role needs an option here, or an entry in the list of those without one. Otherwise this does not
- * compile.
+ * Converts the options to a request. A new field of a role needs an option in this function, or an entry in
+ * the `Exclude` list below. Otherwise the function does not compile.
  */
 function requestOf(options: SetOptions): RoleRequest {
   const { login, superuser, createdb, createrole, replication, bypassrls, inherit } = options;
@@ -160,7 +161,11 @@ async function readPassword(ports: CliPorts, isStdin: boolean): Promise<string> 
   return typed;
 }
 
-/** Uses PostgreSQL's default number of iterations. A server with another setting accepts that, too. */
+/**
+ * Sends only verifiers of the password, in such a way that the role keeps its verifier if the password is
+ * unchanged. A new verifier has PostgreSQL's default number of iterations, which a server with another
+ * `scram_iterations` accepts too.
+ */
 async function sendPassword(client: Client, name: string, password: string | null): Promise<RoleDocument> {
   const params = { name };
   if (password === null) return client.patch(ONE, { params, body: { password } });
@@ -180,7 +185,7 @@ async function sendPassword(client: Client, name: string, password: string | nul
   return client.put(`${ONE}/password`, { params, body: { verifier, withPresentSalt } });
 }
 
-/** The declaration in one line. */
+/** Formats the declaration of a role as one line. */
 function summaryOf({ wish, logins }: RoleDocument): string {
   const { state, memberOf = {}, settings = {}, databaseSettings = {}, rotation: _, ...rest } = wish;
   if (state === ABSENT) return ABSENT;

@@ -1,5 +1,6 @@
 /**
- * `guacamole role rotate` and `guacamole role overlap`: a new password, while the old one still works for some time.
+ * The commands `guacamole role rotate` and `guacamole role overlap`. They give a role a new password while
+ * the old one keeps working for some time.
  */
 
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
@@ -17,20 +18,21 @@ import { COMMITTED, withWait } from "../client/wait.ts";
 const ROLE = "/v1/access/roles/:name";
 const ROTATION = `${ROLE}/rotation` as const;
 
-/** 192 random bits in 32 characters that need no quotes anywhere. */
+/**
+ * The size of a generated password. Its 192 random bits become 32 characters that need no quoting anywhere.
+ */
 const PASSWORD_BYTES = 24;
 
-/** The result of a rotation. Nobody else knows the password, and it cannot be read again. */
+/** The printed result of a rotation. The password is stored nowhere, so it cannot be read again. */
 interface Rotated {
   readonly role: string;
   readonly login: string;
-  /** Null: the user typed the password. */
+  /** Null if the user supplied the password. */
   readonly password: string | null;
   readonly previous: { readonly login: string; readonly until: string; readonly state: string } | null;
   readonly notices: readonly string[];
 }
 
-/** `guacamole role rotate` */
 export function rotateCommand(ports: CliPorts) {
   const command = clientCommand("rotate")
     .summary("rotate a password while the old one keeps working")
@@ -73,13 +75,13 @@ export function rotateCommand(ports: CliPorts) {
         previous: agreed.role.logins?.previous ?? null,
         notices: agreed.notices,
       };
-      // The change is committed, and nobody else knows the password. So it is printed even if the wait fails.
+      // The change is committed, and the password is stored nowhere. So it is printed before the wait, which
+      // may fail.
       printResult(ports, options.output, made, renderRotated);
       if (options.wait) await awaitDeclared(ports, "role", () => client.get(ROLE, { params }));
     });
 }
 
-/** `guacamole role overlap` */
 export function overlapCommand(ports: CliPorts) {
   const command = clientCommand("overlap")
     .summary("show or change how long the old password works")
@@ -122,7 +124,7 @@ function renderRotated({ role, login, password, previous, notices }: Rotated): s
   return renderLines(lines);
 }
 
-/** Which logins work. Nothing if the password was never rotated. */
+/** Renders the newest and the previous login of a role, or a sentence that its password is not rotated. */
 export function renderLogins({ name, logins }: RoleDocument): string {
   if (logins === undefined) return withoutControls(`The password of ${name} is not rotated.`).concat("\n");
   const lines = [`newest login: ${logins.newest}`, `previous login: ${previousText(logins.previous)}`];

@@ -9,9 +9,9 @@ import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { readPrice, tellPrice } from "../failover/tell-price.ts";
 
-/** The member asks the other site, and a hook may take its time. */
+/** The deadline for requests in which the member asks the other site. A hook may also take its time. */
 const ASKING_DEADLINE_MS = 90_000;
-/** It also waits for copies of logical slots. */
+/** The deadline for starting a site switchover, which also waits for the copies of logical slots. */
 const HANDOVER_DEADLINE_MS = 120_000;
 const TOKEN_VARIABLE = "GUACAMOLE_LINK_TOKEN";
 
@@ -35,7 +35,8 @@ function linkCommand(ports: CliPorts) {
         [
           "Run this on a host of the future standby cluster, which must be formed but not initialized:",
           "",
-          // In a variable, because every user of a host can see the arguments of its processes.
+          // The token is passed in an environment variable, because every user of a host can see the
+          // arguments of its processes.
           `  ${TOKEN_VARIABLE}=${made.token} guacamole site follow ${made.address}`,
           "",
           `The token works once, until ${made.expiresAt}.`,

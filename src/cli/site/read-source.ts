@@ -1,4 +1,4 @@
-/** The source of a cluster that follows, from libpq's connection string. */
+/** Parses a libpq connection string into the source of a standby cluster. */
 import { resolve } from "node:path";
 import { Option } from "@commander-js/extra-typings";
 import type { SourceBody } from "../../api/site/site-documents.ts";
@@ -9,23 +9,31 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { readCertificates, readText } from "../client/read-text.ts";
 import { checkedByServer } from "../client/typed-client.ts";
 
-/** Every member asks every host of the source. */
+/**
+ * The deadline for requests that test the source. It is long because every member probes every host of the
+ * source.
+ */
 export const SURVEY_DEADLINE_MS = 40_000;
 
-/** `--slot` */
+/** The option `--slot`, which names a replication slot on the source. */
 export const slotOption = () =>
   new Option("--slot <name>", "an existing physical replication slot on the source, which retains WAL there");
-/** `--password-file` */
+/** The option `--password-file`, which supplies the password for the source. */
 export const passwordFileOption = () =>
   new Option("--password-file <file>", "a file with the password for the source; '-' reads standard input");
 
-/** These are guacamole's business, so a string that was copied from elsewhere may have them. */
+/**
+ * The keys that are accepted but ignored. guacamole chooses their values itself, but a string that was copied
+ * from elsewhere may have them.
+ */
 const IGNORED: readonly string[] = ["dbname", "application_name", "target_session_attrs", "connect_timeout"];
 const TAKEN: readonly string[] = ["host", "port", "user", "password", "sslmode", "sslrootcert"];
 
 /**
- * @param options `directory`: where a relative `sslrootcert` begins.
- * @throws {CliError} that does not repeat the text, which may have a password.
+ * Reads the source from a connection string, and from the files that it or the options name.
+ * @param options `directory` is the base for a relative `sslrootcert`.
+ * @throws {CliError} if the string is not valid. The error does not repeat the string, which may contain a
+ * password.
  */
 export async function readSource(
   conninfo: string,
@@ -80,7 +88,7 @@ function parsePairs(text: string): Fields {
   return fields === null ? err("is neither key=value pairs nor a postgresql:// address") : ok(fields);
 }
 
-/** `URL` takes no list of hosts. */
+/** Parses a `postgresql://` URI by hand, because `URL` does not accept a list of hosts. */
 function parseUri(text: string): Fields {
   const [, user, password, places = "", query = ""] =
     /^\w+:\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/?]*)(?:\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? [];

@@ -11,7 +11,7 @@ import { warnFirst, YES } from "../client/warn-first.ts";
 import { linkCommands } from "./link-commands.ts";
 import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "./read-source.ts";
 
-/** `guacamole site` */
+/** Builds the command `guacamole site` with its subcommands. */
 export function siteCommand(ports: CliPorts) {
   const site = new Command("site")
     .summary("standby cluster for disaster recovery: link, site switchover, promote")
@@ -95,7 +95,10 @@ function renderPlan({ findings, wouldLose, position }: PromotionDocument): strin
   return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
 }
 
-/** @throws {CliError} unless a person types the cluster's name. */
+/**
+ * Asks the user to accept the data loss, and returns the token that accepts it.
+ * @throws {CliError} unless the user types the cluster's name on a terminal.
+ */
 async function confirmed(
   ports: CliPorts,
   { token, expiresAt }: PromotionDocument,

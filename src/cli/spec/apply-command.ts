@@ -11,7 +11,7 @@ import { readSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
 import { sendSpec, specFor } from "./send-spec.ts";
 
-/** `guacamole apply` */
+/** Creates the command `guacamole apply`. */
 export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return clientCommand("apply")
     .summary("apply a spec file with the cluster's desired state, atomically")
@@ -50,13 +50,17 @@ Examples:
       printResult(ports, options.output, applied, renderApplied);
       if (restarts) {
         await settleParameters(ports, client, options, null);
-        // Extensions may have waited for their libraries.
+        // Declared extensions may have been waiting for the restart to load their libraries.
         await awaitDeclared(ports, "database", () => leastApplied(client));
       }
       if (isDry && applied.changes.length > 0) finish(EXIT.differs);
     });
 }
 
+/**
+ * Returns the state of the first declared database that is neither in effect nor reported as drift, or
+ * `in-force` if no such database exists.
+ */
 async function leastApplied(client: Client): Promise<DeclaredDocument> {
   const { databases } = await client.get("/v1/access/databases");
   const open = databases.find(({ state }) => state !== "in-force" && state !== "drift");

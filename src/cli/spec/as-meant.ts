@@ -1,8 +1,11 @@
-/** Reads a file's values as the types that their places ask for: templates put numbers in quotes, and SQL has taught people capitals. */
+/**
+ * Converts the values of a spec file to the types that the schema expects at their paths. This is needed
+ * because templates put numbers in quotes, and because people who know SQL write keywords in capitals.
+ */
 import { isRecord, mapValues, own } from "../../base/records.ts";
 import { EMPTY } from "./read-spec.ts";
 
-/** The part of JSON Schema that says which values fit. */
+/** The part of JSON Schema that determines which values are valid. */
 interface Schema {
   readonly type?: string;
   readonly const?: unknown;
@@ -14,13 +17,13 @@ interface Schema {
   readonly patternProperties?: Readonly<Record<string, Schema>>;
 }
 
-/** Keys, and indexes in lists. */
+/** The path to a value, as keys of maps and indexes of lists. */
 export type Path = readonly string[];
 
-/** Gives the text for `{file: PATH}` at this place. */
+/** Returns the text that replaces the reference `{file: PATH}` at `path`. */
 export type ReadReference = (file: string, path: Path) => string;
 
-/** These are the forms of YAML 1.2, in which 010 is ten. */
+/** Matches the number formats of YAML 1.2, in which 010 is ten. */
 const NUMBER = /^(?:[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|0x[\da-f]+|0o[0-7]+)$/;
 const BOOLEANS: Readonly<Record<string, boolean>> = {
   true: true,
@@ -32,9 +35,10 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
 };
 
 /**
- * A value that fits as it is, or in no way, stays. An empty one becomes null.
- *
- * @param onEmpty hears of each empty value in a place where null removes something.
+ * Converts each value to the type that the schema expects, and resolves file references. A value stays
+ * unchanged if it is already valid, or if no conversion makes it valid. An empty value (`EMPTY`) becomes
+ * null.
+ * @param onEmpty is called for each empty value at a path where null removes something.
  */
 export function asMeant(
   whole: unknown,
@@ -80,12 +84,16 @@ function meantScalar(value: unknown, options: readonly Schema[]): unknown {
   return takes("boolean") ? (own(BOOLEANS, lower) ?? value) : value;
 }
 
+/** Returns the alternatives of a schema, with nested `anyOf` flattened. */
 function optionsOf(schema: Schema | undefined): readonly Schema[] {
   if (schema === undefined) return [];
   return schema.anyOf === undefined ? [schema] : schema.anyOf.flatMap(optionsOf);
 }
 
-/** The router describes each integer as text, too, for queries. */
+/**
+ * Checks whether a schema accepts arbitrary text. Elysia also describes each integer as a string, for use in
+ * queries, and that alternative is not free text.
+ */
 function isFreeText(option: Schema): boolean {
   return (
     option.type === "string" && !("const" in option) && !("enum" in option) && option.format !== "integer"

@@ -16,7 +16,10 @@ const PATH = "/v1/spec";
 
 const DROPPED = /^declared\.databases\.(.+)\.isAbsent$/;
 
-/** Warns if a spec would drop databases, or disconnect clients of the poolers. */
+/**
+ * Warns at an interactive terminal if a spec would drop databases, or disconnect clients of the poolers.
+ * @param foresee returns the changes that the spec would make, without applying them.
+ */
 export async function warnOfLosses(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
@@ -38,7 +41,10 @@ export async function warnOfLosses(
     await (dropped.length > 0 ? askFirst : warnFirst)(ports, options, renderLines(losses).trimEnd());
 }
 
-/** `guacamole spec edit`, or for a single section `guacamole config edit`. */
+/**
+ * Creates the command `guacamole spec edit`, or `guacamole config edit` if `only` limits it to PostgreSQL's
+ * parameters.
+ */
 export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[]) {
   const what = only === undefined ? "all settings" : "PostgreSQL's parameters";
   const command = only === undefined ? "spec" : "config";
@@ -65,7 +71,10 @@ export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[])
     });
 }
 
-/** Null: the text was not changed. */
+/**
+ * Opens the text in the editor and applies the result. If the result is refused, the user may edit it again.
+ * Returns null if the text was not changed.
+ */
 async function editUntilTaken(
   ports: CliPorts,
   before: string,

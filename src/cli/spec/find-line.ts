@@ -1,23 +1,34 @@
-/** Finds the place in a spec that a member's refusal is about. Members see no file, so they name fields, names and values. */
+/**
+ * Finds the path in a spec file to which a member's refusal refers. A member never sees the file, so its
+ * refusal mentions only fields, names and values.
+ */
 import { isRecord } from "../../base/records.ts";
 import type { Path } from "./as-meant.ts";
 
-/** @param field keys with dots between them, perhaps cut short. @returns its longest beginning that the spec has. */
+/**
+ * Converts the field of an API error to a path in the spec.
+ * @param field keys separated by dots, possibly truncated.
+ * @returns the longest prefix of the field that exists in the spec.
+ */
 export function pathOfField(spec: unknown, field: string): Path {
-  // Rules are counted from 1, as `guacamole hba show` lists them.
+  // In errors, rules are numbered from 1, as `guacamole hba show` lists them.
   const [, list, position] = /^(?:access\.)?(rules|identMaps)\.(\d+)$/.exec(field) ?? [];
   return list === undefined ? beginningOf(spec, field) : ["access", list, String(Number(position) - 1)];
 }
 
 function beginningOf(spec: unknown, field: string): Path {
-  // Names may have dots, too.
+  // A key may itself contain dots, so the longest matching key is taken.
   const [next] = entriesOf(spec)
     .filter(([key]) => `${field}.`.startsWith(`${key}.`))
     .sort(([a], [b]) => b.length - a.length);
   return next === undefined ? [] : [next[0], ...beginningOf(next[1], field.slice(next[0].length + 1))];
 }
 
-/** The places of which a sentence names the most keys and values, and at least the last. Several: it does not tell them apart. */
+/**
+ * Returns the spec paths that best match an error message. A path scores for each of its keys that the
+ * message mentions, and for its value. The message must mention at least the path's last key or its value.
+ * Several paths are returned if they have the same best score.
+ */
 export function pathsNamedIn(spec: unknown, sentence: string): readonly Path[] {
   let best: { score: number; paths: Path[] } = { score: 0, paths: [] };
   const visit = (value: unknown, path: Path, above: number) => {
@@ -34,7 +45,11 @@ export function pathsNamedIn(spec: unknown, sentence: string): readonly Path[] {
   return best.paths;
 }
 
-/** A plain word may be the sentence's own, so it counts only where it is set off like a name. */
+/**
+ * Scores how clearly a message mentions a word: 2 in quotes, 1 without quotes, 0 not at all. A number or a
+ * lowercase word may belong to the message's own wording, so without quotes it scores only before a colon or
+ * as part of a dotted path.
+ */
 function weight(sentence: string, word: string): number {
   if (word === "" || !sentence.includes(word)) return 0;
   if (sentence.includes(`'${word}'`) || sentence.includes(`"${word}"`)) return 2;

@@ -1,4 +1,4 @@
-/** Writes the file that builds the same cluster again: `guacamole spec export --full`. */
+/** Renders the spec file from which the same cluster can be rebuilt, for `guacamole spec export --full`. */
 import type { FullSpecDocument } from "../../api/spec/full-spec-routes.ts";
 import { isRecord, mapValues } from "../../base/records.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
@@ -8,7 +8,7 @@ import { renderCommented, SECTION_COMMENTS } from "./spec-file.ts";
 
 export interface FullFile {
   readonly content: Readonly<Record<string, unknown>>;
-  /** The comment at its top, line by line. */
+  /** The lines of the comment at the top of the file. */
   readonly head: readonly string[];
 }
 
@@ -20,10 +20,13 @@ const COMMENTS = {
 };
 
 const CA_FILE = "source-ca.crt";
-/** Well below the limit of file systems. */
+/** The length limit for the name of a secret's file, well below the limit of file systems. */
 const NAME_LENGTH_MAX = 150;
 
-/** Equal clusters give equal files. Each secret is a reference to a file, which the head names. */
+/**
+ * Builds the content of the exported file. Equal clusters give equal files. Each secret is replaced by a
+ * reference to a file, and the comment at the top lists these files.
+ */
 export function fullFileOf({ name, spec, initialize, link, source, notices }: FullSpecDocument): FullFile {
   const secrets = new SecretFiles();
   const { access, declared, ...own } = secrets.inPlaceOfMasks(spec, []) as Record<string, unknown>;
@@ -55,7 +58,7 @@ export function fullFileOf({ name, spec, initialize, link, source, notices }: Fu
   return { content, head };
 }
 
-/** The file's text. */
+/** Renders the exported file as YAML with comments. */
 export function renderFullFile({ content, head }: FullFile): string {
   const ordered = Object.keys(COMMENTS).flatMap((key) =>
     content[key] === undefined ? [] : [[key, content[key]]],
@@ -95,9 +98,9 @@ function followedServer(source: NonNullable<FullSpecDocument["source"]>, secrets
   };
 }
 
-/** The files that the reader has to provide. */
+/** Collects the files with secrets that the user of the export has to provide. */
 class SecretFiles {
-  /** What each has, by its path. */
+  /** Maps each file's path to a description of the secret that belongs in it. */
   readonly #meanings = new Map<string, string>();
 
   inPlaceOfMasks(value: unknown, path: readonly string[]): unknown {
@@ -108,7 +111,10 @@ class SecretFiles {
     return this.add(path.slice(1), `${value === MASK ? "" : "the whole value of "}${path.join(".")}`);
   }
 
-  /** Names of roles may have any character, so two may give the same name of a file. */
+  /**
+   * Registers a file for the secret at `path`, and returns the reference to it. A role's name may contain any
+   * character, so two paths may give the same file name. The later file then gets a suffix.
+   */
   add(path: readonly string[], meaning: string): { readonly file: string } {
     const name = `secrets/${path
       .join(".")

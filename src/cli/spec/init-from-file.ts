@@ -1,4 +1,7 @@
-/** `guacamole init --file`: the settings come first, so that PostgreSQL's first start has them. */
+/**
+ * Implements `guacamole init --file`. The spec is applied before the data is created, so that PostgreSQL has
+ * the settings at its first start.
+ */
 import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
@@ -9,13 +12,16 @@ import type { SpecFile } from "./read-spec.ts";
 import { sendSpec, specFor } from "./send-spec.ts";
 import type { SiteSpec } from "./spec-of-site.ts";
 
-/** As `[cluster] spec-file` does. The file may be a full export, which has the custom parameters of its cluster. */
+/**
+ * The first spec may introduce custom parameters, as with `[cluster] spec-file`. The file may be a full
+ * export, which contains the custom parameters of its cluster.
+ */
 const AS_FIRST = { declare: true } as const;
 
 /**
- * Gives the cluster its settings and its first data.
- *
- * @param given options of the command line, which count more than the file's `initialize`.
+ * Applies the file's settings, and then initializes the cluster's data or starts to replicate it from a
+ * source.
+ * @param given the options of the command line, which override the file's `initialize` block.
  * @throws {CliError}
  */
 export async function initFromFile(
@@ -33,7 +39,8 @@ export async function initFromFile(
       "Name the file in [cluster] spec-file on both sites. Or run 'guacamole apply -f FILE' here, and 'guacamole site link' on the primary site.",
     );
   const source = await follow?.readSource();
-  // A cluster with data keeps its settings, and refuses the next request.
+  // An initialized cluster keeps its settings: the spec is not sent, and the member refuses the request
+  // below.
   const applied = (await client.get("/v1/cluster")).isInitialized ? null : await sendEarly(client, spec);
   const options = { ...spec.initialize, ...given };
   const begun =
@@ -47,7 +54,10 @@ export async function initFromFile(
   return applied ?? sendSpec(client, spec, AS_FIRST);
 }
 
-/** Null: the member is of a release before 0.5.0, which needs a running PostgreSQL for it. */
+/**
+ * Sends the spec before the cluster has data. Returns null if the member's release is older than 0.5.0,
+ * because such a member accepts a spec only with a running PostgreSQL.
+ */
 async function sendEarly(client: Client, spec: SiteSpec): Promise<SpecAppliedDocument | null> {
   if (Object.keys(spec.sections).length === 0) {
     const { generation } = await client.get("/v1/spec");

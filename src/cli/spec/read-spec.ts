@@ -1,4 +1,4 @@
-/** Reads a spec in YAML. Names and values keep their exact spelling. */
+/** Parses a spec file in YAML. Names and values keep their exact spelling. */
 
 import { dirname } from "node:path";
 import {
@@ -23,28 +23,36 @@ import { nameOfFile, readText } from "../client/read-text.ts";
 
 export type SpecSections = Readonly<Record<string, unknown>>;
 
-/** Stands for a key with nothing after its colon. YAML calls that null, but it is more often a slip than a wish to remove something. */
+/**
+ * Stands for the value of a key that has nothing after its colon. YAML reads that as null, but it is more
+ * often a mistake than a request to remove something.
+ */
 export const EMPTY = Symbol("empty");
 
 export interface SpecFile {
-  /** For messages. */
+  /** The file's name for error messages. */
   readonly name: string;
-  /** Where its relative paths begin. */
+  /** The directory against which relative paths in the file are resolved. */
   readonly directory: string;
-  /** A number that would print otherwise than it is written is text here. `asMeant` gives each value its type. */
+  /**
+   * The parsed sections. A number that JavaScript would print differently from how it is written stays a
+   * string. `asMeant` later gives each value its type.
+   */
   readonly content: SpecSections;
-  /** The line of a path of keys and indexes, or of its beginning, and how many of its parts are not written there. */
+  /**
+   * Finds the line of a path of keys and indexes, or of the longest prefix of the path that the file has.
+   * `lacking` is the number of trailing parts of the path that the file does not have.
+   */
   find(path: readonly string[]): { readonly line: number; readonly lacking: number };
 }
 
-/** @throws {CliError} */
+/** Reads and parses a spec file. @throws {CliError} */
 export async function readSpecFile(file: string): Promise<SpecFile> {
   return parseSpecFile(await readText(file, SPEC_BYTES_MAX), nameOfFile(file), dirname(file));
 }
 
 /**
- * The file as it is written. `specOfSite` makes a cluster's requests of it.
- *
+ * Parses the file as it is written. `specOfSite` then derives the requests for one cluster from the result.
  * @throws {CliError} for invalid YAML, and for anything but a map of sections.
  */
 export function parseSpecFile(text: string, name: string, directory = "."): SpecFile {
@@ -56,7 +64,7 @@ export function parseSpecFile(text: string, name: string, directory = "."): Spec
   }
 }
 
-/** The message continues after the file's name. */
+/** An error in a spec file. Its message is appended to the file's name. */
 class SpecFault extends Error {
   readonly hint: string | null;
 
@@ -75,20 +83,23 @@ function place(lines: LineCounter, offset: number): string {
   return `: line ${line}, column ${col}:`;
 }
 
-/** Stops at the first level too many. `parseAllDocuments` has no limit: it builds the whole tree, and then recurses. */
+/**
+ * Refuses text that is nested too deeply, and stops at the first level beyond the limit. `parseAllDocuments`
+ * has no such limit: it builds the whole tree, and then recurses into it.
+ */
 function requireShallow(text: string): void {
   const lines = new LineCounter();
   lines.addNewLine(0);
   const parser = new Parser(lines.addNewLine);
   for (const lexeme of new Lexer().lex(text)) {
-    // The parser works only while its results are taken.
+    // `parser.next` is a generator, which does its work only while its results are consumed.
     Array.from(parser.next(lexeme));
-    // Besides the open lists and maps, the stack holds the document and a scalar.
+    // Besides the open lists and maps, the parser's stack holds the document and a scalar.
     if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(place(lines, parser.offset));
   }
 }
 
-/** A value, and its length and depth with all aliases written out. */
+/** A parsed value, with the size and nesting depth that it has when all aliases are expanded. */
 interface Read {
   readonly value: unknown;
   readonly size: number;
@@ -99,7 +110,7 @@ class SpecReader {
   readonly #text: string;
   readonly #lines = new LineCounter();
   readonly #hasHidden: boolean;
-  /** By the anchor's name, with its latest value. */
+  /** Maps each anchor's name to the value of its latest definition. */
   readonly #anchors = new Map<string, Read>();
 
   constructor(text: string) {
@@ -109,10 +120,11 @@ class SpecReader {
 
   read(): Pick<SpecFile, "content" | "find"> {
     requireShallow(this.#text);
-    // Duplicate keys are found below: the parser's own check takes quadratic time.
+    // `#readMap` detects duplicate keys, because the parser's own check takes quadratic time.
     const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
     const [first] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
-    // After its first line the message quotes the file, which may have passwords.
+    // Only the first line of the parser's message is shown. The other lines quote the file, which may contain
+    // passwords.
     if (first !== undefined)
       throw new SpecFault(`: ${first.message.replace(/:?\n.*/s, "")}`, this.#hiddenNear(first.pos[0]));
     const [root, second] = documents.map(({ contents }) => contents).filter((each) => !isEmpty(each));
@@ -123,7 +135,7 @@ class SpecReader {
         " is not a spec: it has no sections",
         "'guacamole spec export' writes a valid one.",
       );
-    // As in Compose files, a key that begins with `x-` only holds anchors.
+    // As in Docker Compose files, a top-level key that starts with `x-` only holds anchors.
     const written = Object.entries(this.#readNode(root).value as SpecSections);
     const content = Object.fromEntries(written.filter(([key]) => !key.startsWith("x-")));
     return { content, find: (path) => this.#find(root, root, path) };
@@ -181,7 +193,7 @@ class SpecReader {
       named.set(name, this.#readNode(value));
     }
     const own = [...named].map(([name, { value }]) => [name, value] as const);
-    // Of the merged maps, an earlier one counts more.
+    // If several merged maps have the same key, the earliest map wins.
     const maps = merged.flatMap(({ value }) => [value].flat() as SpecSections[]);
     const others = maps.toReversed().flatMap((map) => Object.entries(map));
     const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
@@ -190,7 +202,7 @@ class SpecReader {
     return { value: Object.fromEntries([...others, ...own]), size: size + sizeOf(parts), depth };
   }
 
-  /** `004711` is a name and keeps its zeros. */
+  /** Returns a key's name as it is written. For example, `004711` is a name and keeps its zeros. */
   #nameIn(key: Node | null): string {
     if (!isScalar(key)) throw new SpecFault(`${this.#at(key)} there is no name before the colon`);
     this.#requireSeen(key);
@@ -202,7 +214,10 @@ class SpecReader {
     return { value: scalarValue(part), size: (part.source ?? "").length + 2, depth: 0 };
   }
 
-  /** Refuses invisible characters at the end of a word, unless it is in quotes. */
+  /**
+   * Refuses an invisible character at the start or the end of a scalar, unless the scalar is quoted or a
+   * block.
+   */
   #requireSeen(part: Scalar): void {
     if (!this.#hasHidden) return;
     const { source = "", type } = part;
@@ -223,6 +238,7 @@ class SpecReader {
     return place(this.#lines, part?.range?.[0] ?? 0);
   }
 
+  /** Returns a hint if the line that contains `offset` has an invisible character, and null otherwise. */
   #hiddenNear(offset: number): string | null {
     const start = this.#text.lastIndexOf("\n", offset - 1) + 1;
     const end = this.#text.indexOf("\n", offset);
@@ -243,9 +259,11 @@ function isEmpty(part: Node | null): boolean {
 function scalarValue(part: Scalar): unknown {
   const { value, source, type } = part;
   if (isEmpty(part)) return EMPTY;
-  // PostgreSQL reads 0440 as octal, 1.10 may be a version, and +2024 a group.
+  // A number keeps its spelling, because PostgreSQL reads 0440 as octal, 1.10 may be a version, and +2024 may
+  // be a group of roles.
   if (typeof value === "number" && String(value) !== source) return source;
-  // A block of one line stands for a long value. One of several lines, such as a certificate, keeps its end.
+  // A block scalar of one line is just a long value, so its final line break is removed. A block of several
+  // lines, such as a certificate, keeps its final line break.
   const isBlock = type === Scalar.BLOCK_FOLDED || type === Scalar.BLOCK_LITERAL;
   return isBlock ? String(value).replace(/^([^\n]*)\n$/, "$1") : value;
 }

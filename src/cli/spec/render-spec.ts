@@ -1,4 +1,4 @@
-/** Versions of the settings, for people. */
+/** Renders the spec's versions and changes as text for the terminal. */
 import type {
   SpecAppliedDocument,
   SpecBlameDocument,
@@ -34,7 +34,7 @@ export function renderChanges(changes: readonly SpecChangeDocument[], indent: st
     .join("");
 }
 
-/** What a document changed, or would change. */
+/** Renders what applying a spec has changed, or would change in a dry run. */
 export function renderApplied({ generation, isDryRun, changes, notices }: SpecAppliedDocument): string {
   const notes = renderLines(notices);
   if (changes.length === 0) return `${notes}Nothing to change (spec version ${generation}).\n`;

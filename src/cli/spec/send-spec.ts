@@ -1,4 +1,4 @@
-/** Sends a spec file to a member, and tells a refusal with the file's line. */
+/** Sends a spec file to a member, and adds the file's name and line to the message of a refusal. */
 import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -14,13 +14,20 @@ interface SendOptions {
   readonly reason?: string | undefined;
 }
 
-/** The file's part for the client's cluster. @throws {CliError} */
+/**
+ * Returns the part of the file that applies to the cluster to which the client is connected.
+ * @throws {CliError}
+ */
 export async function specFor(ports: CliPorts, client: Client, file: SpecFile): Promise<SiteSpec> {
   const name = hasSites(file) ? (await client.get("/v1/cluster")).name : "";
   return specOfSite(file, await ports.specForm(), name);
 }
 
-/** @throws {CliError} */
+/**
+ * Sends the spec with `PUT /v1/spec`. If the member's release does not know `fromFiles`, the spec is sent
+ * again without that parameter.
+ * @throws {CliError}
+ */
 export async function sendSpec(
   client: Client,
   spec: SiteSpec,

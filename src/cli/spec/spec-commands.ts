@@ -11,7 +11,7 @@ import { fullFileOf, renderFullFile } from "./full-file.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
-/** `guacamole spec` */
+/** Creates the command `guacamole spec` with its subcommands. */
 export function specCommand(ports: CliPorts) {
   return new Command("spec")
     .summary("show all settings of the cluster and their history; export, edit, roll back")
@@ -62,7 +62,7 @@ function showCommand(ports: CliPorts) {
     });
 }
 
-/** Which members have applied the version, as a comment. */
+/** Renders a YAML comment that shows which members have applied the present version. */
 function renderInForce({ generation, members }: SpecDocument): string {
   const others = members.filter(({ state }) => state !== "in-force");
   const behind = others.map(({ name, state, generation: has }) =>
@@ -102,7 +102,10 @@ function exportCommand(ports: CliPorts) {
     });
 }
 
-/** A stored version without its secrets; undefined: the present one. */
+/**
+ * Fetches a stored version of the spec with masked secrets, or the present version if `generation` is
+ * undefined.
+ */
 async function specOf(
   client: Client,
   generation: number | undefined,
@@ -114,7 +117,8 @@ async function specOf(
   try {
     return await get({ export: true });
   } catch (error) {
-    // A member before 0.6.0 does not know the flag, and answers as its release does.
+    // A member of a release before 0.6.0 does not know the flag `export`. It is asked without the flag, and
+    // masks what its release masks.
     if (error instanceof CliError && error.problem?.errors?.[0]?.field === "export") return get({});
     throw error;
   }

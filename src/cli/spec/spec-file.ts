@@ -1,17 +1,17 @@
-/** Writes the settings as YAML, with a comment for each section. */
+/** Renders the spec as YAML, with a comment for each section. */
 import { Document, isMap, isScalar, visit } from "yaml";
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 
 type Section = keyof SpecBody;
 
 /**
- * These comments stay as release 0.2.0 wrote them: exports are kept in version control, where a diff should only show
- * changed settings.
+ * The comment at the top of an export. This text and the sections' comments keep the wording of release
+ * 0.2.0, because exports are kept in version control, where a diff should show only changed settings.
  */
 const HEAD = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants all of this, as one change or not at all.
  A section that is taken out stays as it is; null is its default. What is *** is a secret, and stays what it is.`;
 
-/** In the order of the file. */
+/** The comment before each section, in the order in which the file lists the sections. */
 export const SECTION_COMMENTS: Readonly<Record<Section, string>> = {
   members: " The members' tags ('guacamole member set'). Those that are not named stay as they are.",
   durability: " How commits are kept ('guacamole topology').",
@@ -33,7 +33,10 @@ export const SECTION_COMMENTS: Readonly<Record<Section, string>> = {
   identity: " Who else vouches for callers of the API, and for what ('guacamole identity-provider').",
 };
 
-/** The file's text, of all sections or only these. The same spec always gives the same text. */
+/**
+ * Renders the spec file with all sections, or with the sections in `only`. The same spec always gives the
+ * same text.
+ */
 export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): string {
   const named = only ?? (Object.keys(SECTION_COMMENTS) as Section[]);
   const sections = named
@@ -42,7 +45,7 @@ export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): strin
   return renderCommented(Object.fromEntries(sections), HEAD, SECTION_COMMENTS);
 }
 
-/** YAML with a comment at its top, and one before each of its keys. */
+/** Renders YAML with a comment at the top, and a comment before each top-level key. */
 export function renderCommented(
   content: object,
   head: string,
@@ -59,7 +62,7 @@ export function renderCommented(
   }
   visit(document, {
     Seq(_, list) {
-      // Lists of names go on one line.
+      // A list of scalars, such as names, is written in flow style: `[a, b]`.
       if (list.items.every(isScalar)) list.flow = true;
     },
     Map(_, map) {
@@ -69,7 +72,10 @@ export function renderCommented(
   return document.toString({ lineWidth: 110 });
 }
 
-/** Release 0.2.0 does not know the section, so a spec that says nothing there is written without it. */
+/**
+ * Checks whether the `replication` section sets anything. Release 0.2.0 does not know this section, so an
+ * export omits it while it is empty.
+ */
 function hasReplication({ replication }: SpecBody): boolean {
   return Object.values(replication ?? {}).some((value) => !Array.isArray(value) || value.length > 0);
 }

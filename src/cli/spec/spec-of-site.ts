@@ -1,4 +1,7 @@
-/** What a spec file asks of one cluster: its block of `sites` laid over the rest, with the texts of the files that it refers to. */
+/**
+ * Derives from a spec file what it asks of one cluster. The cluster's block in `sites` is merged over the
+ * shared sections, and each reference `{file: PATH}` is replaced by the text of that file.
+ */
 import { normalize, resolve } from "node:path";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { SourceBody } from "../../api/site/site-documents.ts";
@@ -14,20 +17,29 @@ import { pathOfField, pathsNamedIn } from "./find-line.ts";
 import { EMPTY, type SpecFile, type SpecSections } from "./read-spec.ts";
 
 export interface SiteSpec {
-  /** The body of `PUT /v1/spec`. Empty: there is nothing to send. */
+  /** The body of `PUT /v1/spec`. If it is empty, there is nothing to send. */
   readonly sections: SpecSections;
-  /** The sections have passwords out of files, so the request needs `?passwords=true`. */
+  /**
+   * True if the sections contain passwords that were read from files, so that the request needs
+   * `?passwords=true`.
+   */
   readonly hasPasswords: boolean;
-  /** The request's `?fromFiles`: settings out of files that are no secrets by their names. Undefined: there are none. */
+  /**
+   * The value of the request's `?fromFiles`: the settings that were read from files, and whose names do not
+   * already make them secrets. Undefined if there are none.
+   */
   readonly fromFiles: string | undefined;
   /** The body of `POST /v1/cluster/initialize`. */
   readonly initialize: InitializeBlock;
   readonly follow: FollowedSite | FollowedServer | null;
-  /** The sites of the file that follow this one: one at most. */
+  /** The sites in the file that replicate from this cluster. There is at most one. */
   readonly followers: readonly LinkedSite[];
-  /** The paths of the files with this cluster's secrets. */
+  /** The paths of the files that hold this cluster's secrets. */
   readonly files: readonly string[];
-  /** The file and the line that a member's refusal of the sections is about: "spec.yaml: line 7". Without a line if that is not known. */
+  /**
+   * Returns the file and the line to which a member's refusal of the sections refers, such as "spec.yaml:
+   * line 7". Returns only the file's name if the line is not known.
+   */
   placeOf(refusal: Pick<ProblemDocument, "detail" | "errors">): string;
 }
 
@@ -39,22 +51,25 @@ interface InitializeBlock {
   readonly primary?: string;
 }
 
-/** Secrets are read when they are needed, so `guacamole apply` works where they are not. */
+/**
+ * The other site of a link. The link's secret is read only when it is needed, so `guacamole apply` also works
+ * on a host that does not have the secret's file.
+ */
 interface LinkedSite {
   readonly site: string;
-  /** @throws {CliError} */
+  /** Reads the link's shared secret from its file. @throws {CliError} */
   readSecret(): string;
 }
 
 export interface FollowedSite extends LinkedSite {
   readonly kind: "site";
-  /** host:port of its APIs. */
+  /** The addresses of the other site's APIs, as `host:port`. */
   readonly hosts: readonly string[];
 }
 
 export interface FollowedServer {
   readonly kind: "server";
-  /** @throws {CliError} */
+  /** Reads the connection settings of the source, with the files to which they refer. @throws {CliError} */
   readSource(): Promise<SourceBody>;
 }
 
@@ -69,21 +84,26 @@ const SECRET_LENGTH_MIN = 20;
 const SITES_MAX = 20;
 const FLAWS_SHOWN = 20;
 const NOT_EMPTY = "Write its value ({} for an entry without settings) to keep it, or null to remove it.";
-/** The paths of parameters, of the settings of roles and databases, and of the options of rules, with a NUL between their keys. */
+/**
+ * Matches the paths of parameters, of the settings of roles and databases, and of the options of
+ * `pg_hba.conf` rules. The keys of a path are joined with NUL characters.
+ */
 const SETTING =
   /^(?:postgres\0parameters|declared\0\w+\0[^\0]+\0(?:settings|databaseSettings)|access\0rules\0\d+\0options)\0/;
 const NO_PASSWORD = "Put it into a file of its own, and write {file: PATH} here.";
 
-/** Whether `specOfSite` needs the cluster's name. */
+/** Checks whether the file has a `sites` section. Only then does `specOfSite` need the cluster's name. */
 export function hasSites({ content }: SpecFile): boolean {
   return content["sites"] !== undefined;
 }
 
 /**
- * The blocks of all sites are checked, so that a file is not found wrong after one site has taken it. Plain sections are left to the
- * member, which may be of a later release, unless `isStrict`.
+ * Returns what the file asks of the cluster with the name `cluster`.
  *
- * @throws {CliError} with the line.
+ * The blocks of all sites are validated, so that an error is not first found after one site has applied the
+ * file. In a file without `sites`, the spec's sections are validated only if `isStrict` is set. Otherwise
+ * that is left to the member, which may run a later release.
+ * @throws {CliError} with the line of the error.
  */
 export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isStrict = false): SiteSpec {
   const sites = requireSites(file, form, cluster, isStrict);
@@ -107,7 +127,10 @@ export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isSt
   };
 }
 
-/** The checks of `specOfSite` that need no other file. @throws {CliError} with the line. */
+/**
+ * Runs those checks of `specOfSite` that need no other file, and returns the file's sites.
+ * @throws {CliError} with the line of the error.
+ */
 export function requireSites(
   file: SpecFile,
   form: SpecForm,
@@ -139,7 +162,11 @@ function siteNames(file: SpecFile, cluster: string): readonly string[] {
   );
 }
 
-/** @throws {CliError} unless each link has two ends, and each site an archive of its own. */
+/**
+ * Checks the sites against each other.
+ * @throws {CliError} unless each link joins one standby cluster to one primary site of the file, and no two
+ * sites share a WAL archive.
+ */
 function requireFitting(sites: readonly Site[]): void {
   for (const [at, site] of sites.entries()) {
     const earlier = sites.slice(0, at);
@@ -169,15 +196,18 @@ function requireFitting(sites: readonly Site[]): void {
   }
 }
 
-/** One site's view of the file. */
+/** The spec file as it applies to one site: the shared sections, with the site's block merged over them. */
 class Site {
   readonly name: string;
-  /** The paths of the files that stand for texts. */
+  /** The absolute paths of the files whose texts replace references in this site's sections. */
   readonly referred: string[] = [];
   readonly #file: SpecFile;
   readonly #form: SpecForm;
   readonly #written: SpecSections;
-  /** With the references' own paths in place of their texts, which only the site's hosts need to have. */
+  /**
+   * The site's sections with each file reference replaced by its own path instead of the file's text. Only
+   * the site's hosts need to have those files.
+   */
   readonly #unread: SpecSections;
   readonly #references: Path[] = [];
   readonly #empties: Path[] = [];
@@ -211,7 +241,7 @@ class Site {
     return { kind: "site", site: block.site, hosts, readSecret };
   }
 
-  /** @throws {CliError} with the line. */
+  /** Reads the connection settings in the `follow` block. @throws {CliError} with the line of the error. */
   async #readSource(): Promise<SourceBody> {
     const { source, password, slot } = this.withFiles()["follow"] as SourceBlock;
     const { directory } = this.#file;
@@ -246,12 +276,16 @@ class Site {
     return [...new Set(names)].filter((name) => !isOwnSecret(name));
   }
 
+  /** The name of the site from which this site replicates. Null if it does not replicate from a site. */
   get followed(): string | null {
     const { follow } = this;
     return follow?.kind === "site" ? follow.site : null;
   }
 
-  /** Null: the file gives it none. */
+  /**
+   * The setting that identifies the site's WAL archive, with a normalized value for comparisons. Null if the
+   * file gives the site no archive.
+   */
   get archive(): { readonly path: Path; readonly value: string } | null {
     const places = [
       ["backups", "archive", "stanza"],
@@ -265,7 +299,11 @@ class Site {
       : { path, value: `${path.at(-1)} ${normalize(`${valueAt(this.#unread, path)}/`)}` };
   }
 
-  /** @throws {CliError} */
+  /**
+   * Refuses empty values where null would remove something, and values that violate the schema. Without
+   * `withSections`, only `initialize` and `follow` are checked against the schema.
+   * @throws {CliError}
+   */
   requireForm(withSections: boolean): void {
     const [empty, ...moreEmpty] = this.#empties
       .slice(0, FLAWS_SHOWN)
@@ -291,13 +329,17 @@ class Site {
       );
   }
 
-  /** @throws {CliError} */
+  /** Returns the site's sections with each file reference replaced by the file's text. @throws {CliError} */
   withFiles(): SpecSections {
     if (this.#references.length === 0) return this.#unread;
     return asMeant(this.#written, this.#form.schema, (file, path) => this.#read(file, path)) as SpecSections;
   }
 
-  /** @throws {CliError} if the file has one itself, which a member could then not tell from the others. */
+  /**
+   * Checks whether any password of a role or a subscription comes from a referenced file.
+   * @throws {CliError} if the spec file then also contains a plain-text password itself, because a member
+   * could not distinguish that password from the referenced ones.
+   */
   hasPasswords(): boolean {
     const isPassword = (path: Path) => path[0] === "declared" && path.at(-1) === "password";
     if (!this.#references.some(isPassword)) return false;
@@ -324,7 +366,10 @@ class Site {
     return new CliError(EXIT.refused, `${this.#at([path])}: ${what}`, hint);
   }
 
-  /** Editors and `echo` end the last line. An empty file is the output of a command that failed. */
+  /**
+   * Reads a referenced file. The final line break is removed, because editors and `echo` add one. An empty
+   * file is refused, because it is usually the output of a command that failed.
+   */
   #read(file: string, path: Path): string {
     const read = readTextFile(resolve(this.#file.directory, file));
     const text = read.ok ? read.value.replace(/\n\s*$/, "") : "";
@@ -342,6 +387,10 @@ class Site {
     );
   }
 
+  /**
+   * Formats the file's name with the lines of up to three paths. A line in the site's block is preferred to a
+   * line in the shared sections.
+   */
   #at(paths: readonly Path[]): string {
     if (paths.length === 0 || paths.length > 3) return this.#file.name;
     const lines = paths.map((path) => {
@@ -352,7 +401,10 @@ class Site {
   }
 }
 
-/** Maps are merged field by field. Anything else, a list too, replaces. */
+/**
+ * Merges `above` over `below`. Maps are merged field by field. Any other value in `above`, including a list,
+ * replaces the value in `below`.
+ */
 function laidOver(below: unknown, above: unknown): unknown {
   if (!isRecord(below) || !isRecord(above)) return above;
   const merged = Object.entries(above).map(([key, value]) => [key, laidOver(own(below, key), value)]);

@@ -1,3 +1,4 @@
+/** The commands `guacamole init` and `guacamole status`. */
 import { Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
@@ -23,7 +24,7 @@ import { renderHeadline, renderStatus, renderVerdict, worstOf } from "./render-s
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
 
-/** States in which nothing has to be done. */
+/** The states of a member that need no attention. */
 const GOOD_STATES: readonly string[] = ["running", "streaming", "delayed", "voting"];
 
 const CHECK_EXIT = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
@@ -34,10 +35,10 @@ interface Checked {
 }
 
 const WATCH_MS = 1_000;
-/** Moves the cursor home, and clears the screen. */
+/** The escape sequence that moves the cursor to the top left corner and clears the screen. */
 const CLEAR_SCREEN = "\u001b[H\u001b[J";
 
-/** `guacamole init` */
+/** Defines `guacamole init`. */
 export function initCommand(ports: CliPorts) {
   const command = clientCommand("init")
     .summary("create the PostgreSQL cluster: initdb on one member, clones on the others")
@@ -98,7 +99,7 @@ export function initCommand(ports: CliPorts) {
     });
 }
 
-/** `guacamole status` */
+/** Defines `guacamole status`. */
 export function statusCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return clientCommand("status")
     .summary("show the primary, the standbys (replicas), their lag, and any problems")
@@ -148,7 +149,10 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
     });
 }
 
-/** `--watch` continues if the member cannot be reached for a moment. */
+/**
+ * Reads and renders the status once for `--watch`. If the member cannot be reached, it returns the error's
+ * text, so that the watch continues.
+ */
 async function watchOnce(
   read: () => Promise<ClusterDocument>,
   format: OutputFormat,
@@ -156,7 +160,7 @@ async function watchOnce(
 ): Promise<string> {
   try {
     const cluster = await read();
-    // One document per line, for programs.
+    // JSON is printed as one document per line, so that programs can read the stream.
     return format === "json" ? `${JSON.stringify(cluster)}\n` : formatResult(format, cluster, render);
   } catch (error) {
     if (error instanceof CliError && error.exitCode === EXIT.unreachable) return `${error.message}\n`;
@@ -164,13 +168,18 @@ async function watchOnce(
   }
 }
 
-// `guacamole status --check`: one line and an exit code, as Nagios and its relatives expect them of a plugin.
+// `guacamole status --check` prints one line and sets an exit code, as Nagios and compatible systems expect
+// of a plugin.
 
-/** Whatever keeps the status from being read is `unknown`, because PostgreSQL may work where guacamole does not answer. */
+/**
+ * Returns the result of `--check`. If the status cannot be read, the severity is `unknown`, because
+ * PostgreSQL may work even though guacamole does not answer.
+ */
 export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<Checked> {
   try {
     const cluster = await read();
-    // Only members that list every warning send this field.
+    // `recentFailover` is sent since release 0.6.0. An older member does not list every warning, so its
+    // answer cannot be judged.
     if (cluster.recentFailover === undefined)
       return { severity: "unknown", text: `${cluster.freshness.answeredBy} runs a release before 0.6.0.` };
     return worstOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
@@ -180,7 +189,10 @@ export async function checkStatus(read: () => Promise<ClusterDocument>): Promise
   }
 }
 
-/** `renderStatus` for a terminal: green is as it should be, yellow needs a look, red puts data or service at risk. */
+/**
+ * Colours the output of `renderStatus` for a terminal. Green means healthy, yellow needs attention, and red
+ * means that data or service is at risk.
+ */
 export function colorStatus(cluster: ClusterDocument, isVerbose = false): string {
   const troubled = cluster.members.filter(({ state }) => !GOOD_STATES.includes(state));
   const critical = cluster.warnings.filter(({ severity }) => severity === "critical");

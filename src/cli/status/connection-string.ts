@@ -1,8 +1,9 @@
 /**
- * Writes connection strings that name all hosts of the cluster.
+ * Builds connection strings that name all hosts of the cluster.
  *
- * Each driver has a format of its own, because no time limit is understood by all: asyncpg, pgx and postgres.js send a parameter that they
- * do not know to the server, which refuses the session or takes it as its own setting. So `uri` and `keywords` have no limit.
+ * Each driver has its own format, because no timeout parameter is understood by all of them. asyncpg, pgx and
+ * postgres.js pass an unknown parameter to the server, which refuses the session or applies it as a server
+ * setting. So the generic formats `uri` and `keywords` contain no timeouts.
  */
 
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
@@ -34,33 +35,49 @@ export interface Connecting {
   /** The role of the server that the client should find. */
   readonly role: (typeof TARGETS)[number];
   readonly format: (typeof FORMATS)[number];
-  /** Members that are configured to replay with a delay. One that is down does not say so itself. */
+  /**
+   * The names of the members that are configured as delayed standbys. The cluster's status does not show the
+   * delay of a member that is down.
+   */
   readonly delayed?: readonly string[];
-  /** The addresses of poolers, in place of those of the servers. */
+  /** The addresses of the poolers, which are used instead of the servers' addresses. */
   readonly poolers?: readonly string[];
-  /** How those poolers pool the role. */
+  /** The pool mode that the poolers use for `user`. */
   readonly mode?: PoolMode;
-  /** Without poolers: the address of a load balancer, which chooses the server. */
+  /** The address of a load balancer, which chooses the server. It is ignored if `poolers` is set. */
   readonly address?: string | undefined;
-  /** Other parameters of the driver. */
+  /** Additional parameters for the driver. */
   readonly more?: Values;
 }
 
-/** For each host, with TLS and the login. A lost SYN is sent again after 1 and after 3 seconds. */
+/**
+ * The connect timeout for each host, including TLS and the login. It allows for a lost SYN, which is sent
+ * again after 1 and after 3 seconds.
+ */
 const CONNECT_SECONDS = 5;
-/** A login waits through a pause of the pooler, which can last so long. */
+/**
+ * The connect timeout for a single pooler. A login waits while the pooler is paused, which can take this
+ * long.
+ */
 const POOLED_CONNECT_SECONDS = 60;
 
-/** With one address of a pooler there is no next host to try. */
+/**
+ * Returns the connect timeout. With a single pooler address it is long, because there is no other host to
+ * try.
+ */
 function connectSeconds({ poolers }: Connecting): number {
   return poolers?.length === 1 ? POOLED_CONNECT_SECONDS : CONNECT_SECONDS;
 }
 /**
- * A host answers probes however long its query takes, so they end only a connection to one that is dead. An outage may begin just before
- * the first, so only the time from that to the last is borne: 7 s.
+ * The TCP keepalive settings. A running host answers keepalive probes however long a query takes, so they
+ * close only connections to a dead host. A network outage may start just before the first probe, so a
+ * connection is only sure to survive the time from the first probe to the last: 7 s.
  */
 const KEEPALIVE = { idleSeconds: 2, intervalSeconds: 1, count: 8 } as const;
-/** No probe is sent while data waits for its acknowledgement: that has this limit. */
+/**
+ * The value of `tcp_user_timeout`. TCP sends no keepalive probes while data is unacknowledged, so that case
+ * needs its own timeout.
+ */
 const UNACKNOWLEDGED_MS = 10_000;
 const LIBPQ_LIMITS = {
   keepalives_idle: KEEPALIVE.idleSeconds,
@@ -68,14 +85,23 @@ const LIBPQ_LIMITS = {
   keepalives_count: KEEPALIVE.count,
   tcp_user_timeout: UNACKNOWLEDGED_MS,
 } as const;
-/** pgJDBC and Npgsql remember each host's role, by default for 10 s: longer than a failover takes. */
+/**
+ * How long pgJDBC and Npgsql may cache each host's role. Their default of 10 s is longer than a failover
+ * takes.
+ */
 const RECHECK_SECONDS = 1;
 
-/** `read-write` and not `primary`: a primary that is cut off is read-only, and another one may have taken its place. */
+/**
+ * The value of `target_session_attrs` for each role. Writers use `read-write` instead of `primary`, because a
+ * primary that is cut off is read-only, and may have been replaced.
+ */
 const ATTRIBUTES = { primary: "read-write", standby: "prefer-standby", any: "any" } as const;
-/** pgJDBC's names for the same roles. */
+/** The value of pgJDBC's `targetServerType` for each role. */
 const SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any" } as const;
-/** postgres.js takes a standby for `read-write`, and refuses `any`. */
+/**
+ * The value of `target_session_attrs` for postgres.js, which accepts a standby as `read-write`, and rejects
+ * the value `any`.
+ */
 const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
 type Writer = (addresses: readonly string[], asked: Connecting) => string;
@@ -84,7 +110,7 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   uri,
   keywords,
   libpq,
-  // PDO replaces `connect_timeout` with its own option.
+  // `connect_timeout` is left out, because PDO overrides it with its own option.
   pdo: (addresses, asked) => `pgsql:${unquotedKeywords(addresses, asked, LIBPQ_LIMITS)}`,
   "dbd-pg": (addresses, asked) => {
     const attributes = asked.mode === "transaction" ? "(pg_server_prepare=>0)" : "";
@@ -94,8 +120,9 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   psycopg: libpq,
   asyncpg,
   jdbc,
-  // Keywords have a port for each host, and need no brackets for IPv6. With `prefer`, pgx tries a standby once more without TLS, and
-  // version 4 gives up if a rule refuses that.
+  // The keyword format has a port for each host, and needs no brackets for IPv6. `sslmode` is `require`,
+  // because with `prefer` pgx tries a standby again without TLS, and version 4 gives up if a `pg_hba.conf`
+  // rule refuses that.
   pgx: (addresses, asked) =>
     keywords(addresses, asked, { sslmode: "require", connect_timeout: connectSeconds(asked) }),
   npgsql,
@@ -103,13 +130,17 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   "node-postgres": nodePostgres,
 };
 
-/** @throws {CliError} if no member has PostgreSQL, or the driver cannot read their addresses. */
+/**
+ * Builds the connection string in the requested format.
+ * @throws {CliError} if no member has PostgreSQL, or if the driver cannot read the addresses or names.
+ */
 export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
   if (asked.poolers !== undefined) return WRITERS[asked.format](asked.poolers, throughPooler(asked));
   if (asked.address !== undefined) return WRITERS[asked.format]([asked.address], { ...asked, role: "any" });
   const addresses = members
     .filter(({ kind }) => kind !== "witness")
-    // Readers would get old rows from a delayed standby. Writers pass over it, and need it if it ever is an ordinary one again.
+    // Readers would get old rows from a delayed standby. Writers skip it anyway, and will need its address if
+    // it becomes an ordinary standby again.
     .filter(
       ({ name, state }) =>
         asked.role === "primary" || !(state === "delayed" || asked.delayed?.includes(name)),
@@ -125,11 +156,13 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
 }
 
 /**
- * The options that the driver needs and reads from no string, in its own language. Null: it needs none.
+ * Returns the options that the driver needs but cannot read from a connection string, written in the driver's
+ * programming language. Null if it needs none.
  *
- * PDO and psycopg free their prepared statements with SQL's `DEALLOCATE`, which fails in transaction pooling and aborts the transaction.
- * asyncpg and pgx keep a statement's types, while PgBouncer prepares it anew with others after a migration. So all of them
- * keep no statement there, like the drivers that read that from their string.
+ * In transaction pooling these options turn off cached prepared statements, as the connection string does for
+ * other drivers. PDO and psycopg free prepared statements with SQL's `DEALLOCATE`, which fails in that mode
+ * and aborts the transaction. asyncpg and pgx cache a statement's types, but after a schema migration
+ * PgBouncer prepares the statement again with other types.
  */
 export function driverOptions(asked: Connecting): string | null {
   const { format, mode } = asked;
@@ -145,15 +178,17 @@ export function driverOptions(asked: Connecting): string | null {
 }
 
 /**
- * The database's name chooses the server, and any pooler will do. What a pooler says at a login about being read-only is what some server
- * said once, so no driver is told to ask.
+ * Adapts the request to a connection through a pooler. There the database name chooses the server, so any
+ * pooler will do. The driver must not check the server's role, because the read-only flag that a pooler sends
+ * at login is only what some server once reported.
  */
 function throughPooler(asked: Connecting): Connecting {
   const { database = "", role, format, mode } = asked;
-  // Npgsql's reset of a session means nothing where each transaction may get another one.
+  // Npgsql's session reset is useless in transaction pooling, where each transaction may get another server
+  // session.
   const more = {
     ...(format === "npgsql" && mode === "transaction" && { "No Reset On Close": "true" }),
-    // It keeps a statement's types, too (`driverOptions`).
+    // postgres.js also caches a statement's types (see `driverOptions`).
     ...(format === "postgres.js" && mode === "transaction" && { prepare: "false" }),
     ...asked.more,
   };
@@ -168,7 +203,7 @@ function throughPooler(asked: Connecting): Connecting {
   return { ...asked, role: "any", database: name, more };
 }
 
-/** Quotes a word for a shell, if that is necessary. */
+/** Puts a text in single quotes, so that a shell reads it as one word. */
 export function quoteForShell(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
@@ -211,8 +246,9 @@ function keywords(addresses: readonly string[], asked: Connecting, own: Values =
 }
 
 /**
- * PDO and DBD::Pg hand their string to libpq, with blanks for semicolons. DBD::Pg also rewrites `db=`, and all double quotes if the database
- * is quoted: so backslashes stand in place of quotes.
+ * Renders keywords for PDO and DBD::Pg, which replace semicolons with spaces and pass the string to libpq.
+ * Values are escaped with backslashes instead of quoted, because DBD::Pg also rewrites `db=`, and rewrites
+ * all double quotes if the database name is quoted.
  */
 function unquotedKeywords(addresses: readonly string[], asked: Connecting, own: Values): string {
   if (`${asked.user}${asked.database}`.includes(";"))
@@ -226,9 +262,13 @@ function unquotedKeywords(addresses: readonly string[], asked: Connecting, own: 
   );
 }
 
-/** Before 0.29 it sends `target_session_attrs` to the server, which refuses the session. */
+/**
+ * Renders the URI for asyncpg. `target_session_attrs` is left out if any server will do, because asyncpg
+ * before 0.29 passes it to the server, which refuses the session.
+ */
 function asyncpg(addresses: readonly string[], asked: Connecting): string {
-  // Python reads no IPv6 address in a list of hosts before the path.
+  // Python cannot parse an IPv6 address in a list of hosts before the path, so such a list goes into the
+  // query.
   const isInQuery = addresses.length > 1 && addresses.some((address) => address.startsWith("["));
   return uri(isInQuery ? [] : addresses, asked, {
     target_session_attrs: asked.role === "any" ? undefined : ATTRIBUTES[asked.role],
@@ -236,7 +276,10 @@ function asyncpg(addresses: readonly string[], asked: Connecting): string {
   }).replace(/\?$/, "");
 }
 
-/** No `socketTimeout`: it also ends a query that only takes long. */
+/**
+ * Renders the URL for pgJDBC. It sets no `socketTimeout`, because that would also abort a query that is
+ * merely slow.
+ */
 function jdbc(addresses: readonly string[], asked: Connecting): string {
   const { user, database = "", role, more } = asked;
   const query = renderQuery({
@@ -245,7 +288,8 @@ function jdbc(addresses: readonly string[], asked: Connecting): string {
     connectTimeout: connectSeconds(asked),
     hostRecheckSeconds: RECHECK_SECONDS,
     tcpKeepAlive: "true",
-    // After a failed COPY, PgBouncer up to 1.25.2 passes on its answers to statements that it prepares anew, and pgJDBC loses its place.
+    // After a failed COPY, PgBouncer up to 1.25.2 forwards the replies to statements that it has prepared
+    // again by itself, and pgJDBC loses track of the protocol.
     prepareThreshold: asked.mode === "transaction" ? 0 : undefined,
     ...more,
   });
@@ -258,7 +302,7 @@ function npgsql(addresses: readonly string[], asked: Connecting): string {
     Host: addresses.join(","),
     Username: user,
     Database: database,
-    // Npgsql refuses a role with only one host.
+    // Npgsql rejects this parameter if there is only one host.
     "Target Session Attributes": addresses.length > 1 && role !== "any" ? ATTRIBUTES[role] : undefined,
     Timeout: connectSeconds(asked),
     "Host Recheck Seconds": RECHECK_SECONDS,
@@ -280,16 +324,18 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
       "Give it the hosts and ports of 'guacamole dsn --format keywords' as arrays, in its options host and port.",
     );
   const { database = "", role } = asked;
-  // postgres.js does not decode the path. It sends the parameter to the server, in place of the path.
+  // postgres.js does not URL-decode the path. So a name that needs encoding goes into the parameter
+  // `database`, which postgres.js sends to the server instead of the path.
   const isPlain = encodeURIComponent(database) === database && !/^\.\.?$/.test(database);
   return uri(
     addresses,
     { ...asked, database: isPlain ? database : "" },
     {
-      // With `prefer-standby` it never settles for the primary.
+      // A single host gets no role, because with `prefer-standby` postgres.js would never accept that host
+      // while it is the primary.
       target_session_attrs: addresses.length > 1 ? POSTGRES_JS_ATTRIBUTES[role] : undefined,
       database: isPlain ? undefined : database,
-      // The default of the other drivers. Its own is no TLS.
+      // `prefer` is the default of the other drivers, whereas postgres.js uses no TLS by default.
       sslmode: "prefer",
       connect_timeout: connectSeconds(asked),
       keep_alive: KEEPALIVE.idleSeconds,
@@ -297,7 +343,10 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
   );
 }
 
-/** No `sslmode`: it would replace the option `ssl`, which has the CA. */
+/**
+ * Renders the URI for node-postgres. It has no `sslmode`, because that would override the driver's option
+ * `ssl`, which holds the CA.
+ */
 function nodePostgres([address]: readonly string[], asked: Connecting): string {
   const { user, database = "" } = asked;
   if (asked.poolers === undefined && asked.address === undefined)
@@ -306,7 +355,7 @@ function nodePostgres([address]: readonly string[], asked: Connecting): string {
       "node-postgres takes one host, and cannot find the primary.",
       "Add --pooler, or name HAProxy with --address: see docs/drivers.md.",
     );
-  // It decodes the path with `decodeURI`, which leaves these two encoded.
+  // node-postgres decodes the path with `decodeURI`, which leaves `?` and `#` encoded.
   if (/[?#]/.test(database))
     throw new CliError(
       EXIT.refused,
@@ -321,7 +370,10 @@ function split(address: string): { readonly host: string; readonly port: string 
   return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: address.slice(at + 1) };
 }
 
-/** `URLSearchParams` writes a blank as a plus sign, which libpq does not turn back. */
+/**
+ * Renders a URI's query. `URLSearchParams` is not used, because it encodes a space as a plus sign, which
+ * libpq does not decode.
+ */
 function renderQuery(values: Values): string {
   return render(values, "&", encodeURIComponent);
 }

@@ -7,7 +7,10 @@ import { type Connecting, connectionString, driverOptions, FORMATS, TARGETS } fr
 const NO_LIMITS =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/drivers.md.\n";
 
-/** No string and no option gets these past a dead host. */
+/**
+ * The drivers that do not try the next host after a dead one, whatever the connection string or the options
+ * say.
+ */
 const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
   asyncpg: "asyncpg",
   psycopg: "psycopg before 3.1.13",
@@ -16,7 +19,7 @@ const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
 const PAST_POOLERS =
   "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
 
-/** `guacamole dsn` */
+/** Defines `guacamole dsn`. */
 export function dsnCommand(ports: CliPorts) {
   return clientCommand("dsn")
     .summary("print the connection string for applications")
@@ -75,7 +78,7 @@ export function dsnCommand(ports: CliPorts) {
     });
 }
 
-/** @throws {InvalidArgumentError} */
+/** Validates the value of `--address`. @throws {InvalidArgumentError} if it is not `host:port`. */
 function address(text: string): string {
   const [, port] = /^(?:[\w.-]{1,253}|\[[\da-f:.]{2,45}\]):(\d{1,5})$/i.exec(text) ?? [];
   if (Number(port) >= 1 && Number(port) <= 65_535) return text;

@@ -9,10 +9,10 @@ import { renderJob } from "../backup/render-jobs.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
 /**
- * `guacamole status`: the worst thing that is true, a recent failover, a line about the cluster, a row for each member, then everything
- * that needs attention.
+ * Renders `guacamole status`: the most severe problem, a recent failover, a line about the cluster, a row for
+ * each member, and then everything that needs attention.
  *
- * @param isVerbose adds the lines about poolers and backups where they only say that all is well.
+ * @param isVerbose adds the lines about poolers and backups even if they only show that all is well.
  */
 export function renderStatus(cluster: ClusterDocument, isVerbose = false): string {
   const worst = worstOf(cluster);
@@ -25,10 +25,13 @@ export function renderStatus(cluster: ClusterDocument, isVerbose = false): strin
   return `${top}${renderHeadline(cluster)}\n\n${renderMembers(cluster.members)}${footnotes(cluster, isVerbose)}`;
 }
 
-/** Such a cluster accepts no writes yet, which is no alarm. */
+/**
+ * Checks whether the cluster has not been initialized yet. It accepts no writes then, but that is no reason
+ * for an alarm.
+ */
 const isBeingSetUp = ({ reign, site }: ClusterDocument) => reign === null && site === undefined;
 
-/** Null: nothing is wrong. */
+/** Returns the cluster's most severe problem, or null if nothing is wrong. */
 export function worstOf(cluster: ClusterDocument): Worst | null {
   if (cluster.isWritable || cluster.site?.role === "standby") return worstWarning(cluster);
   const doubt = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
@@ -38,12 +41,12 @@ export function worstOf(cluster: ClusterDocument): Worst | null {
   };
 }
 
-/** `CRITICAL: …` */
+/** Renders a problem with its severity as a prefix, such as `CRITICAL: …`. */
 export function renderVerdict({ severity, text }: Readonly<Record<"severity" | "text", string>>): string {
   return withoutControls(`${severity.toUpperCase()}: ${text}`);
 }
 
-/** The cluster in one line. */
+/** Summarizes the cluster in one line. */
 export function renderHeadline(cluster: ClusterDocument): string {
   const { reign, site } = cluster;
   const parts = [
@@ -62,7 +65,10 @@ export function renderHeadline(cluster: ClusterDocument): string {
   return withoutControls(parts.join(" · "));
 }
 
-/** PostgreSQL may work where guacamole does not answer. */
+/**
+ * Renders whether the cluster accepts writes. It may accept them even though guacamole on the primary's host
+ * does not answer.
+ */
 function renderWritable({ isWritable, isCutOff, freshness, reign, members }: ClusterDocument): string {
   if (!isWritable)
     return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
@@ -75,7 +81,7 @@ function renderUnseen({ seenAgoMs }: MemberDocument): string {
   return seenAgoMs === null ? "" : ` for ${Math.round(seenAgoMs / 1000)} s`;
 }
 
-/** How many standbys a commit waits for. */
+/** Renders the replication mode, with the number of standbys that a commit waits for. */
 function renderDurability({ reign, durability }: ClusterDocument): string {
   if (durability.mode === "async") return "asynchronous";
   if (reign === null) return `synchronous: ${durability.synchronousStandbys}`;
@@ -83,7 +89,7 @@ function renderDurability({ reign, durability }: ClusterDocument): string {
   return `synchronous: any ${reign.cohort.k} of ${reign.cohort.standbys.join(", ")}`;
 }
 
-/** One row per member. */
+/** Renders a table with one row for each member. */
 export function renderMembers(members: readonly MemberDocument[]): string {
   return renderTable(
     ["member", "role", "state", "address", "timeline", "lag", "reason"],
@@ -101,7 +107,7 @@ export function renderMembers(members: readonly MemberDocument[]): string {
 
 function renderReason(member: MemberDocument, primary: string | undefined): string {
   const { work, follows } = member;
-  // Its last report is outdated.
+  // The last status of an unreachable member is outdated, so its reason is not shown.
   if (member.state === "unreachable") return `no response${renderUnseen(member)}`;
   const reason = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
   const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
@@ -129,7 +135,7 @@ function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
       ? null
       : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase === "stop" ? "stopping the primary" : "promoting"}`,
     ...cluster.warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
-    // Absent in the answer of a member of release 0.2.0.
+    // Members of release 0.2.0 do not send `advice`.
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
     cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
     isVerbose ||
@@ -140,7 +146,7 @@ function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     archive != null && (isVerbose || archive.restorable == null) ? renderRestorable(archive) : null,
     backup != null && (isVerbose || backup.succeeded === null) ? renderJob("backup", backup) : null,
     isVerbose && rehearsal != null ? renderJob("restore test", rehearsal) : null,
-    // Members of release 0.2.0 do not send this field.
+    // Members of release 0.2.0 do not send `upgradeFinishesAt`.
     cluster.upgradeFinishesAt == null
       ? null
       : `every member is upgraded; a downgrade is possible until ${cluster.upgradeFinishesAt} ('guacamole upgrade')`,
@@ -160,7 +166,10 @@ function footnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     : `\n${notes.map((note) => `${note.split("\n").map(withoutControls).join("\n")}\n`).join("")}`;
 }
 
-/** Members of earlier releases do not say. */
+/**
+ * Renders since when the cluster has accepted no writes. Empty for members of earlier releases, which do not
+ * report that.
+ */
 function renderSince({ unwritableSince: since }: ClusterDocument): string {
   return since == null ? "" : ` ${since.isExact ? "since" : "at least since"} ${since.at}`;
 }
@@ -175,7 +184,7 @@ function renderPoolers(members: readonly MemberDocument[]): string | null {
   return poolers.length === 0 ? null : `poolers: ${poolers.join(", ")}`;
 }
 
-/** A scheduled switchover in one line. */
+/** Describes a scheduled switchover in one line. */
 export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocument): string {
   return `a switchover from ${from} to ${to ?? "the best standby"} is scheduled for ${at}, by ${by}`;
 }
@@ -183,18 +192,22 @@ export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocumen
 function renderArchive(archive: ArchiveDocument): string {
   const { lastWal, archivedAt, waitingFiles } = archive;
   const when = archivedAt === null ? "" : `, last at ${toSecond(archivedAt)}`;
-  // The archiver's time may be that of a history file, or of a file that follows a gap.
+  // The time is shown only together with `lastWal`, because the archiver's last success may have been a
+  // history file, or a file after a gap.
   const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
   return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} waiting to be archived`}`;
 }
 
-/** The range that was verified (later moments may be restorable too), and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
+/**
+ * Renders the verified recovery window, and a note on what is unknown. Later moments may be restorable too. A
+ * member of release 0.3.0 sends no note, and has verified nothing.
+ */
 export function renderRestorable({
   restorable,
   restorableNote = "This member's release does not verify the WAL archive.",
 }: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
   if (restorable == null) return restorableNote;
-  // The start is rounded up, so that the printed time is a possible target.
+  // The start is rounded up to a full second, so that the printed time is a valid recovery target.
   const from = toSecond(Date.parse(restorable.from) + 999);
   return `Restorable from ${from}, verified up to ${toSecond(restorable.until)}. ${restorableNote}`;
 }

@@ -1,27 +1,30 @@
-/** The buttons that change something. Each only opens the dialog. */
+/** The buttons that change the cluster. A button only opens the confirmation dialog. */
 import { signal } from "@preact/signals";
 import { type ComponentChildren, createContext } from "preact";
 import { useContext } from "preact/hooks";
 import type { Act } from "./plans.ts";
 
-/** Whether the session's scope may change anything, and why that is impossible now. */
+/**
+ * `mayAct` says whether the session's scope allows changes. `whyNot` says why no change is possible at the
+ * moment, and is null otherwise.
+ */
 export const Acting = createContext<{ readonly mayAct: boolean; readonly whyNot: string | null }>({
   mayAct: false,
   whyNot: null,
 });
 
-/** The wish that the dialog shows. Null: it is closed. */
+/** The action that the dialog shows, or null if the dialog is closed. */
 export const wish = signal<Act | null>(null);
 
 interface Props {
   readonly act: Act;
-  /** The member that it stands beside, for screen readers. */
+  /** The name of the member that the button belongs to, for screen readers. */
   readonly of?: string;
   readonly isSmall?: boolean;
   readonly children: ComponentChildren;
 }
 
-/** Nothing for a session that may only read. */
+/** Renders nothing for a read-only session. */
 export function ActButton({ act, of, isSmall = false, children }: Props) {
   const { mayAct, whyNot } = useContext(Acting);
   if (!mayAct) return null;

@@ -13,26 +13,30 @@ import { Choices } from "./choices.tsx";
 import { type Outcome, outcomeOf } from "./outcome.ts";
 import { type Act, commandOf, type Plan, type PriceQuery, planOf } from "./plans.ts";
 
-/** A backup may wait for a checkpoint before it is answered. */
+/** The deadline is long because a request for a backup may wait for a checkpoint before it is answered. */
 const DEADLINE_MS = 70_000;
 
+/** A request that was sent, with its plan and its Idempotency-Key. */
 interface Sent {
   readonly plan: Plan;
   readonly key: string;
-  /** Null: there is no answer yet. */
+  /** Null until the answer has arrived. */
   readonly outcome: Outcome | null;
 }
 
-/** Shows what a button will do, sends it, and follows it to its end. */
+/**
+ * The dialog that shows what an action will do, sends its request, and follows the resulting operation until
+ * it finishes.
+ */
 export function ActDialog({ cluster }: { readonly cluster: ClusterDocument }) {
-  // The next session does not find it open.
+  // The dialog is closed on unmount, so that the next session does not find it open.
   useEffect(() => forget, []);
   return wish.value === null ? null : <Dialog act={wish.value} cluster={cluster} />;
 }
 
 function forget(): void {
   wish.value = null;
-  // The button that opened the dialog may be gone.
+  // The button that opened the dialog may be gone, in which case the focus goes to the screen's heading.
   if (document.activeElement?.closest("main button") == null) document.querySelector("h1")?.focus();
 }
 
@@ -45,7 +49,8 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
 
   const outcome = sent.value?.outcome ?? null;
   const isOpenToChoice = sent.value === null || outcome?.kind === "refused";
-  // Once it is sent, the cluster changes under it.
+  // Once the request is sent the plan is frozen, because the action itself changes the cluster from which the
+  // plan is derived.
   const plan = isOpenToChoice || sent.value === null ? planOf(act, cluster) : sent.value.plan;
   const primary = useRef(cluster.reign?.primary);
   const hasChanged = primary.current !== cluster.reign?.primary;
@@ -58,7 +63,7 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
   const send = async (key: string) => {
     const sentBefore = sent.value?.key;
     sent.value = { plan, key, outcome: null };
-    // The button that has the focus is about to go.
+    // The focus moves to the title because the focused button is about to disappear.
     title.current?.focus();
     const answered = await ask(plan.write.route, plan.write.parts, { key, deadlineMs: DEADLINE_MS });
     sent.value = { plan, key, outcome: outcomeOf(act, answered, key === sentBefore) };

@@ -5,7 +5,7 @@ import { type Act, candidatesOf } from "./plans.ts";
 
 const REASON_LENGTH_MAX = 200;
 
-/** The fields of a wish that has any. */
+/** Renders the input fields of an action, or nothing if the action has no options. */
 export function Choices({ act, cluster }: { readonly act: Act; readonly cluster: ClusterDocument }) {
   switch (act.kind) {
     case "switchover":

@@ -1,4 +1,4 @@
-/** What the answer to a write proves. */
+/** Interprets the answer to a write: what it proves about the change, and how to show that. */
 
 import type { ConsoleWrite } from "../../api/console/console-writes.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
@@ -7,11 +7,17 @@ import type { Result } from "../../base/result.ts";
 import type { Act } from "./plans.ts";
 
 export type Outcome =
-  /** It has only begun: the operation will say how it ends. */
+  /**
+   * An operation has started, and only that operation will show whether the change succeeds. (The kind `said`
+   * is an accepted write without an operation to follow.)
+   */
   | { readonly kind: "begun"; readonly operation: string }
   | { readonly kind: "said"; readonly text: string }
   | { readonly kind: "refused"; readonly text: string; readonly hint: string }
-  /** It may have been made, or be made later. The same key finds out. */
+  /**
+   * The change may have been made, or may still be made. Repeating the request with the same Idempotency-Key
+   * finds out.
+   */
   | { readonly kind: "unknown"; readonly text: string };
 
 type Answered = Result<
@@ -19,7 +25,12 @@ type Answered = Result<
   { readonly problem: ProblemDocument | null; readonly text: string }
 >;
 
-/** Each sentence is read from the answer, which shows the state after the change. @param isRepeated its first answer was lost, and a member without a leader cannot tell how that ended. */
+/**
+ * Returns the outcome of a write. Each sentence is derived from the answer, which shows the state after the
+ * change.
+ * @param isRepeated whether the request is a repetition after a lost answer. A 503 then proves nothing,
+ * because a member without a Raft leader cannot know the result of the first attempt.
+ */
 export function outcomeOf(act: Act, answered: Answered, isRepeated = false): Outcome {
   if (!answered.ok) {
     const { problem, text } = answered.error;

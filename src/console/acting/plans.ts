@@ -1,4 +1,7 @@
-/** What each button would do now: in sentences, as a command line, and as the request that is sent. */
+/**
+ * Describes what each of the console's actions would do now: in sentences, as a command line, and as the
+ * request to send.
+ */
 
 import type { ConsoleWrite } from "../../api/console/console-writes.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
@@ -9,7 +12,7 @@ import { byPreference, preferenceByTags } from "../../cluster/failover/preferenc
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { listed } from "../parts/words.ts";
 
-/** A wish, with the choices that were made so far. */
+/** An action that the user has requested, with the options that were chosen so far. */
 export type Act =
   | { readonly kind: "switchover"; readonly to: string | null; readonly interrupt: boolean }
   | { readonly kind: "unschedule" }
@@ -22,7 +25,7 @@ export type Act =
   | { readonly kind: "backup" }
   | { readonly kind: "operation"; readonly verb: "pause" | "resume" | "cancel"; readonly id: string };
 
-/** A request that changes something. */
+/** A request that changes something: its route and its parameters. */
 export type Write = {
   [R in ConsoleWrite]: { readonly route: R; readonly parts: RequestParts<Contracts[R]> };
 }[ConsoleWrite];
@@ -31,20 +34,20 @@ export type PriceQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["q
 
 export interface Plan {
   readonly title: string;
-  /** The label of the button that sends it. */
+  /** The label of the button that sends the request. */
   readonly verb: string;
-  /** What will happen, a sentence each. */
+  /** What will happen, with one sentence for each effect. */
   readonly effects: readonly string[];
-  /** The question for its price. Absent: it stops no server. */
+  /** The query for the action's impact (`GET /v1/price`). Absent if the action stops no server. */
   readonly price?: PriceQuery;
-  /** Why it cannot be sent as it is. Absent: it can. */
+  /** Why the request cannot be sent as it is. Absent if it can be sent. */
   readonly objection?: string | undefined;
   /** The arguments of `guacamole` that send the same request. */
   readonly words: readonly string[];
   readonly write: Write;
 }
 
-/** Why no button works now. Null: they do. */
+/** Returns why all action buttons are disabled now, or null if they are enabled. */
 export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boolean): string | null {
   if (isStale) return `Nothing can be changed from here until ${freshness.answeredBy} answers.`;
   return raft.leader === null
@@ -52,12 +55,15 @@ export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boole
     : null;
 }
 
-/** The plan's command line, for a shell. */
+/** Returns the plan's command line, quoted for a shell. */
 export function commandOf({ words }: Plan): string {
   return ["guacamole", ...words.map((word) => (/^--[a-z-]+$/.test(word) ? word : shellWord(word)))].join(" ");
 }
 
-/** The standbys that may take over, the likeliest first. The member that gets the request has the last word. */
+/**
+ * Returns the standbys that are eligible for a switchover, the most preferred first. The member that receives
+ * the request makes the final decision.
+ */
 export function candidatesOf({ members, reign, preferredZone }: ClusterDocument): readonly MemberDocument[] {
   const wished = ({ tags }: MemberDocument) => preferenceByTags(preferredZone, tags);
   return members
@@ -69,7 +75,7 @@ export function candidatesOf({ members, reign, preferredZone }: ClusterDocument)
     .toSorted((one, other) => byPreference(wished(one), wished(other)));
 }
 
-/** The plan for a wish, by the cluster as it is now. */
+/** Returns the plan for an action, based on the current state of the cluster. */
 export function planOf(act: Act, cluster: ClusterDocument): Plan {
   switch (act.kind) {
     case "switchover":
@@ -218,7 +224,10 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
   };
 }
 
-/** The request names the role that was shown, so a failover in the last second does not make it the primary's restart. */
+/**
+ * The request includes the role that the dialog showed, so that a last-second failover cannot turn a
+ * standby's restart into a restart of the primary.
+ */
 function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
   const ifRole = cluster.reign?.primary === name ? "primary" : "standby";
   return {
@@ -264,7 +273,10 @@ function whyUnheard({ members }: ClusterDocument, names: readonly string[]): str
   return unheard === undefined ? undefined : `${unheard.name} does not answer.`;
 }
 
-/** The API would refuse it too. */
+/**
+ * Returns why the cluster cannot do without this member now, or undefined if it can. The API would refuse the
+ * request in these cases too.
+ */
 function whyNotSpared(cluster: ClusterDocument, name: string): string | undefined {
   const { reign, durability, members } = cluster;
   const isPrimary = reign?.primary === name;

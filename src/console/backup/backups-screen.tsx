@@ -12,10 +12,11 @@ import { Warnings } from "../parts/warnings.tsx";
 import { counted, listed } from "../parts/words.ts";
 import { JobTile } from "./job-tile.tsx";
 
-/** What can be restored, and whether that was tried. */
+/** The screen that shows what can be restored, and whether a restore was tested. */
 export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const { runningOperations, archive } = cluster;
-  // Each read has every host list its backups.
+  // Each read makes every host list its backups, so the list is polled slowly, and read again when these
+  // warnings or the running operations change.
   const warnings = cluster.warnings.filter(({ code }) => /^(archive|backup|rehearsal)/.test(code));
   const version = JSON.stringify([runningOperations, warnings.map(({ code }) => code)]);
   const rhythm = { everyMs: runningOperations.length > 0 ? 3_000 : 30_000, version };
@@ -148,7 +149,10 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
   );
 }
 
-/** The window's start is shown in whole seconds, and a time before it cannot be restored. */
+/**
+ * Rounds a time up to the next full second. The start of the recovery window is shown without fractions, and
+ * an earlier time could not be restored.
+ */
 function roundedUp(at: string): string {
   return new Date(Math.ceil(Date.parse(at) / 1_000) * 1_000).toISOString();
 }

@@ -3,7 +3,7 @@ import { Status, Tile } from "../parts/blocks.tsx";
 import { Moment, Since } from "../parts/time.tsx";
 import { renderSpan } from "../parts/words.ts";
 
-/** The last backup or rehearsal that guacamole has recorded, and the next. */
+/** Shows the last backup or restore test that guacamole has recorded, and the time of the next one. */
 export function JobTile({ label, job }: { readonly label: string; readonly job: JobDocument | null }) {
   const { succeeded = null, failed = null, nextAt = null } = job ?? {};
   const ago = succeeded !== null && (

@@ -1,35 +1,45 @@
-/** The time by the member's clock, which has written most times that the console shows. */
+/**
+ * Tracks the time on the member's clock, because most timestamps that the console shows come from that clock.
+ */
 import { signal } from "@preact/signals";
 
-/** The header `Date` has whole seconds, and takes a moment to arrive. */
+/**
+ * A smaller clock skew is ignored, because the `Date` header has a resolution of one second and takes a
+ * moment to arrive.
+ */
 const SKEW_MS_MIN = 3_000;
 
 let aheadMs = 0;
 
-/** Milliseconds since 1970. It advances each second. */
+/**
+ * The member's current time, in milliseconds since 1970. It is updated each second while the tab is visible.
+ */
 export const wallMs = signal(Date.now());
 
-/** Takes the member's time from the header `Date` of an answer. */
+/** Updates the clock skew from the `Date` header of a response. */
 export function learnTime(date: string | null): void {
   const skewMs = Date.parse(date ?? "") - Date.now();
   if (Number.isFinite(skewMs)) aheadMs = Math.abs(skewMs) < SKEW_MS_MIN ? 0 : skewMs;
 }
 
-/** A moment, for asking later how long ago it was. */
+/** A point in time, recorded so that its age can be computed later. */
 export interface Stamp {
   readonly steadyMs: number;
   readonly browserMs: number;
-  /** By the member's clock. */
+  /** The time on the member's clock, in ISO 8601. */
   readonly at: string;
 }
 
-/** This moment. */
+/** Returns the current point in time. */
 export function stamp(): Stamp {
   const browserMs = Date.now();
   return { steadyMs: performance.now(), browserMs, at: new Date(browserMs + aheadMs).toISOString() };
 }
 
-/** The steady clock stands still while a laptop sleeps, and the other one can be set back: the longer time counts. */
+/**
+ * Returns the larger of the ages on the two clocks, because the monotonic clock stops while a laptop sleeps,
+ * and the wall clock can be set back.
+ */
 export function ageMs({ steadyMs, browserMs }: Stamp): number {
   return Math.max(performance.now() - steadyMs, Date.now() - browserMs);
 }

@@ -1,11 +1,14 @@
 /**
- * Goes on with a session at another member, when this one is gone. The ticket travels from window to window: in the address it would
- * stay in the browser's history.
+ * Continues a session on another member when this member does not answer. The ticket is passed between the
+ * windows with `postMessage`, because in the URL it would stay in the browser's history.
  */
 
 const READY = "guacamole-console-ready";
 
-/** Opens the console of the member at this address, and gives it the ticket when it asks. */
+/**
+ * Opens the console of the member at this address in a new window, and sends the ticket when that window asks
+ * for it.
+ */
 export function openAt(apiAddress: string, ticket: string): void {
   const { origin } = new URL(`https://${apiAddress}`);
   const opened = open(`${origin}/console`, "_blank");
@@ -18,7 +21,7 @@ export function openAt(apiAddress: string, ticket: string): void {
   addEventListener("message", answer, { signal: done.signal });
 }
 
-/** Asks the window that has opened this one, if there is one. */
+/** Asks the window that opened this one for its ticket, if there is such a window. */
 export function receiveTicket(use: (ticket: string) => void): void {
   const from: Window | null = window.opener;
   if (from === null) return;

@@ -1,4 +1,7 @@
-/** Requests to the member that has served the page, typed by the endpoints' declarations. */
+/**
+ * Sends requests to the member that served the page. Their types are derived from the endpoints'
+ * declarations.
+ */
 import type { ConsoleWrite } from "../../api/console/console-writes.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
@@ -9,15 +12,18 @@ import { learnTime } from "./clock.ts";
 
 type SignInRoute = "POST /v1/console/sessions" | "POST /v1/console/links/redeem";
 
-/** The routes that a ticket opens, and those that give one. */
+/** The routes that the console may call with a ticket, and those that issue a ticket. */
 export type Route = Extract<keyof Contracts, `GET ${string}` | ConsoleWrite | SignInRoute>;
 
 export type Answer<R extends Route> = Contracts[R]["answer"];
 export type Parts<R extends Route> = R extends Route ? RequestParts<Contracts[R]> : never;
 
-/** Why there is no answer. */
+/** Why a request has failed. */
 export interface Failure {
-  /** Null: the member itself has not answered, so a write may have been made. */
+  /**
+   * The member's problem document. Null if no answer came from the member itself, in which case a write may
+   * still have been made.
+   */
   readonly problem: ProblemDocument | null;
   readonly text: string;
 }
@@ -29,10 +35,10 @@ export interface Sending {
   readonly deadlineMs?: number;
 }
 
-/** Some reads ask every host, and wait for one that hangs. */
+/** The default deadline is long because some reads ask every host, and wait for a host that hangs. */
 const DEADLINE_MS = 30_000;
 
-/** Never rejects. */
+/** Sends one request. It never rejects: a failure is returned as an error value. */
 export async function request<R extends Route>(
   route: R,
   parts: Parts<R>,
@@ -55,7 +61,7 @@ export async function request<R extends Route>(
       const problem = parseJson(text) as ProblemDocument;
       return err({ problem, text: problem.detail });
     }
-    // A proxy, or the supervisor in place of its member.
+    // This response comes from a proxy, or from the supervisor answering in place of its member.
     if (!response.ok || !type.startsWith("application/json"))
       return err({
         problem: null,
@@ -64,7 +70,7 @@ export async function request<R extends Route>(
     learnTime(response.headers.get("date"));
     return ok(parseJson(text) as Answer<R>);
   } catch {
-    // Browsers do not tell a page why a connection has failed.
+    // Browsers do not reveal to a page why a connection has failed.
     const text = signal.aborted ? "The member has not answered in time." : "The member cannot be reached.";
     return err({ problem: null, text });
   }

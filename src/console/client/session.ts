@@ -1,4 +1,7 @@
-/** Signing in and out. The ticket is kept for this tab alone, and a pasted token is not kept at all. */
+/**
+ * Signs in to the console and out of it. The ticket is stored for this tab only, and a pasted token is not
+ * stored at all.
+ */
 import { signal } from "@preact/signals";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { Result } from "../../base/result.ts";
@@ -6,28 +9,38 @@ import { receiveTicket } from "./hand-over.ts";
 import { type Answer, type Failure, type Parts, type Route, request, type Sending } from "./request.ts";
 
 const STORED = "guacamole-ticket";
-/** Many renewals may fail before the ticket expires. */
+/**
+ * The interval is much shorter than a ticket's lifetime, so that many renewals can fail before the ticket
+ * expires.
+ */
 const RENEW_MS = 60_000;
 const RETRY_MS = 2_000;
 const SIGN_IN_MS = 10_000;
 
-/** Null: nobody is signed in. */
+/** The current session, or null if nobody is signed in. */
 export const session = signal<SessionDocument | null>(null);
 export const isSigningIn = signal(false);
-/** Why the last session has ended, or why none has begun. */
+/** A message for the user, such as why the last session has ended or why signing in has failed. */
 export const notice = signal<string | null>(null);
 
-/** Signs in with the link's code, the tab's ticket, or that of the console that has opened this one. */
+/**
+ * Signs in with the code in the URL, or else with the tab's stored ticket, or else with the ticket of the
+ * console that opened this tab.
+ */
 export function signIn(): void {
   const hasCode = redeemCodeOf(location.hash);
   if (!hasCode && sessionStorage.getItem(STORED) === null)
     receiveTicket((ticket) => void begin(renewal(ticket)));
   else if (!hasCode) void renew();
-  // A link that is pasted into this tab loads no page.
+  // Pasting a link into this tab's address bar only changes the URL's fragment, and does not reload the page.
   addEventListener("hashchange", () => redeemCodeOf(location.hash));
   setInterval(() => void renew(), RENEW_MS);
 }
 
+/**
+ * Starts signing in with the code in a link's fragment, and removes the fragment from the address bar.
+ * @returns false if the link has no code.
+ */
 function redeemCodeOf(link: string): boolean {
   const code = new URLSearchParams(link.split("#")[1]).get("code");
   if (code === null) return false;
@@ -40,7 +53,7 @@ function renewal(bearer: string) {
   return request("GET /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS });
 }
 
-/** Trades a token of the API for a ticket. A link is taken too. */
+/** Exchanges an API token for a ticket. A pasted sign-in link is accepted too. */
 export async function signInWithToken(pasted: string): Promise<void> {
   const bearer = pasted.trim();
   if (redeemCodeOf(bearer)) return;
@@ -49,7 +62,10 @@ export async function signInWithToken(pasted: string): Promise<void> {
   else notice.value = "That is not a token. Paste it alone, without spaces or quotes.";
 }
 
-/** A new session takes the place of the tab's former one, which stays if there is no new one. */
+/**
+ * Waits for a sign-in request. A new session replaces the tab's former session, which is signed out. If the
+ * request fails, the former session continues.
+ */
 async function begin(asked: Promise<Result<SessionDocument, Failure>>): Promise<void> {
   isSigningIn.value = true;
   const answer = await asked;
@@ -66,7 +82,11 @@ async function begin(asked: Promise<Result<SessionDocument, Failure>>): Promise<
   }
 }
 
-/** Only a refusal ends the session. A tab that has lost an answer as it loaded asks again. @param told stays on the screen. */
+/**
+ * Renews the tab's ticket. Only a refusal ends the session. If the answer is lost while the page has no
+ * session yet, the request is retried soon. The argument is a notice that stays on the screen after a
+ * successful renewal.
+ */
 async function renew(told: string | null = null): Promise<void> {
   const ticket = sessionStorage.getItem(STORED);
   if (ticket === null) return;
@@ -82,12 +102,18 @@ async function renew(told: string | null = null): Promise<void> {
   }
 }
 
-/** After several wrong tokens from one address, a refusal has the status 429. */
+/**
+ * Checks whether the member has refused the ticket. After several wrong tokens from one address, a refusal
+ * has the status 429 instead of 401.
+ */
 function isRefusal({ problem }: Failure): boolean {
   return problem?.status === 401 || problem?.status === 429;
 }
 
-/** The tab forgets its ticket in any case. The notice says whether a copy of it would still work. */
+/**
+ * Signs out. The tab deletes its ticket in any case, and the notice says whether a copy of the ticket might
+ * still work.
+ */
 export async function signOut(): Promise<void> {
   const bearer = session.value?.ticket;
   end("Signing out…");
@@ -97,7 +123,7 @@ export async function signOut(): Promise<void> {
     notice.value = `This tab is signed out, but ${answer.ok ? "only this member knows" : "no member has confirmed"} that the session has ended.`;
 }
 
-/** A request in the session's name. If its ticket is refused, the session ends. */
+/** Sends a request with the session's ticket. If the ticket is refused, the session ends. */
 export async function ask<R extends Route>(
   route: R,
   parts: Parts<R>,

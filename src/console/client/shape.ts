@@ -1,6 +1,9 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 
-/** Changes whenever the answer to "what if" may. That answer opens a session in every database, so it is not asked each second. */
+/**
+ * Returns a string that changes whenever the answer of `GET /v1/explain` may change. That route opens a
+ * session in every database, so the console reads it again when this string changes instead of every second.
+ */
 export function shapeOf({
   members,
   reign,

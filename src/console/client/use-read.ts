@@ -1,42 +1,42 @@
-/** Reads that repeat while their screen is in sight. */
+/** A hook that polls a route of the API while its component is shown and the tab is visible. */
 import { useComputed, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { ageMs, type Stamp, stamp, wallMs } from "./clock.ts";
 import type { Answer, Failure, Parts, Route } from "./request.ts";
 import { ask } from "./session.ts";
 
-/** The latest answer, and whether it can still be believed. */
+/** The latest answer of a polled route, and whether it is still current. */
 export interface Read<Value> {
-  /** Null: there has been none. */
+  /** The latest successful answer, or null if there has been none. */
   readonly value: Value | null;
-  /** When that answer was asked for. */
+  /** When the request for `value` was sent. */
   readonly asked: Stamp | null;
-  /** Why the latest request has no answer. */
+  /** Why the latest request has failed, or null if it has not. */
   readonly failure: Failure | null;
-  /** The next answer is overdue. */
+  /** Whether the next answer is overdue. */
   readonly isStale: boolean;
 }
 
 interface Rhythm {
   readonly everyMs: number;
-  /** When it changes, the route is read again at once. */
+  /** When this value changes, the route is read again immediately. */
   readonly version?: string | number;
   readonly deadlineMs?: number;
 }
 
 interface Kept<Value> extends Omit<Read<Value>, "isStale"> {
-  /** The request that the value answers. */
+  /** The route and the parameters that `value` belongs to, as JSON. */
   readonly target: string;
-  /** From when on the value is stale. */
+  /** The value becomes stale `afterMs` after `from`. */
   readonly due: { readonly from: Stamp; readonly afterMs: number } | null;
 }
 
-/** How late an answer may be. */
+/** How late an answer may be before the previous value is stale. */
 const GRACE_MS = 2_500;
 const RETRY_MS = 2_000;
 const NOTHING = { value: null, asked: null, failure: null, due: null } as const;
 
-/** One request at a time, and none while the tab is hidden. */
+/** Polls a route. Only one request is in flight at a time, and none is sent while the tab is hidden. */
 export function useRead<R extends Route>(
   route: R,
   parts: Parts<R>,
@@ -46,7 +46,7 @@ export function useRead<R extends Route>(
   const kept = useSignal<Kept<Answer<R>>>({ ...NOTHING, target });
   const isStale = useComputed(() => {
     const { due } = kept.value;
-    // The clock is read so that this is computed again each second.
+    // The clock signal is read only so that this value is recomputed each second.
     return wallMs.value > 0 && due !== null && ageMs(due.from) > due.afterMs;
   });
 
@@ -62,7 +62,8 @@ export function useRead<R extends Route>(
       const answer = await ask(route, parts, deadlineMs === undefined ? {} : { deadlineMs });
       isAsking = false;
       if (stopped.signal.aborted) return;
-      // A route that is slow today will be as slow the next time.
+      // The allowance includes this request's duration, because a slow route will probably be slow the next
+      // time too.
       const due = { from: asked, afterMs: everyMs + GRACE_MS + 2 * Math.min(ageMs(asked), everyMs) };
       const before = kept.peek().target === target ? kept.peek() : NOTHING;
       kept.value = answer.ok

@@ -16,7 +16,9 @@ import { counted } from "../parts/words.ts";
 import { SCREENS, screen } from "./screens.ts";
 import { ThemeButton } from "./theme.tsx";
 
-/** All that stands around a screen. It reads the cluster for all of them. */
+/**
+ * The header, navigation and footer around the current screen. It polls the cluster's status for all screens.
+ */
 export function Frame({ session }: { readonly session: SessionDocument }) {
   const read = useRead("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
   const { value: cluster, asked, isStale } = read;
@@ -28,7 +30,7 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
   useEffect(() => {
     const trouble = verdict === null || verdict.tone === "good" ? [] : [verdict.headline];
     document.title = [...trouble, title, cluster?.name ?? "guacamole"].join(" · ");
-    // As after a link to another page.
+    // When the screen changes, the focus moves to the heading, as it would after a link to another page.
     if (shownId.current !== id) heading.current?.focus();
     shownId.current = id;
   }, [id, verdict?.headline, cluster?.name]);
@@ -113,7 +115,10 @@ interface SilenceProps {
   readonly session: SessionDocument;
 }
 
-/** Says that the screen shows the past, and leads to the members that may know the present. */
+/**
+ * Warns that the screen shows stale data, and offers to open the console on the other members, which may have
+ * current data.
+ */
 function Silence({ cluster, asked, session }: SilenceProps) {
   const { answeredBy } = cluster.freshness;
   return (
@@ -130,7 +135,7 @@ function Silence({ cluster, asked, session }: SilenceProps) {
         )}
         <div class="tools">
           {cluster.members
-            // Earlier releases have no console.
+            // Releases 0.2 and 0.3 have no console.
             .filter(({ name, version }) => name !== answeredBy && !/^0\.[23]\./.test(version ?? ""))
             .map(({ name, apiAddress }) => (
               <button

@@ -1,4 +1,7 @@
-/** The screens, in the order of the night, and the one that the address names. */
+/**
+ * Lists the console's screens in the order in which they are needed during an incident, and tracks the one
+ * that the URL's fragment selects.
+ */
 import { signal } from "@preact/signals";
 import { BackupsScreen } from "../backup/backups-screen.tsx";
 import { HistoryScreen } from "../history/history-screen.tsx";

@@ -4,7 +4,7 @@ import { isSigningIn, notice, signInWithToken } from "../client/session.ts";
 import { Note } from "../parts/blocks.tsx";
 import { Advice, Command } from "../parts/command.tsx";
 
-/** The screen of somebody without a session. */
+/** The sign-in screen, which is shown while there is no session. */
 export function SignIn() {
   const token = useSignal("");
   useEffect(() => {

@@ -10,7 +10,7 @@ effect(() => {
   document.documentElement.dataset["theme"] = theme.value;
 });
 
-/** Goes from the system's colours to light ones, to dark ones, and back. */
+/** A button that cycles through the themes: the system's, light and dark. */
 export function ThemeButton() {
   const next = () => {
     theme.value = THEMES[THEMES.indexOf(theme.value) + 1] ?? "auto";

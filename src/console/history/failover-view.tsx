@@ -4,11 +4,12 @@ import { Bar } from "../parts/blocks.tsx";
 import { Table } from "../parts/table.tsx";
 import { whyPassedOver } from "../what-if/outcomes.ts";
 
-/** One change of the primary: why, how long each phase took, and how far each member was. */
+/** Shows one change of primary: its reason, the duration of each phase, and each member's WAL position. */
 export function FailoverView({ failover }: { readonly failover: FailoverDocument }) {
   const { kind, reasonText, evidence, positions, passedOver, to } = failover;
   const steps = stepsOf(failover);
-  // A slow rejoin would flatten the steps that clients have waited for.
+  // Steps after writes resumed are left out of the scale, because a slow rejoin would dwarf the steps that
+  // clients waited for.
   const scaleMs = Math.max(1, ...steps.filter(({ isLate }) => !isLate).map(({ toMs }) => toMs));
   return (
     <>

@@ -21,7 +21,9 @@ const FILTERS = [
   ["spec", "Settings"],
 ] as const;
 
-/** Failovers, operations and changes of the spec, on one line of time. */
+/**
+ * The screen that shows failovers, operations and changes of the spec in chronological order, newest first.
+ */
 export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const filter = useSignal<(typeof FILTERS)[number][0]>("all");
   const rhythm = { everyMs: 30_000, version: cluster.freshness.index };
@@ -95,7 +97,7 @@ interface Told {
 
 function EntryView({ entry }: { readonly entry: Entry }) {
   const { tone, icon, title, summary, details } = tell(entry);
-  // Work that runs is open at first. From then on the reader decides.
+  // A running operation is expanded initially. After that, only the user expands or collapses the entry.
   const isOpen = useSignal(tone === "busy");
   return (
     <li>

@@ -2,7 +2,7 @@ import type { FailoverDocument } from "../../api/failover/failover-documents.ts"
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { SpecVersionDocument } from "../../api/spec/spec-documents.ts";
 
-/** One thing that has happened. */
+/** One entry of the history screen: a change of primary, an operation or a version of the spec. */
 export type Entry = { readonly key: string; readonly at: string } & (
   | {
       readonly kind: "failover";
@@ -13,7 +13,10 @@ export type Entry = { readonly key: string; readonly at: string } & (
   | { readonly kind: "spec"; readonly version: SpecVersionDocument }
 );
 
-/** All three on one line of time, newest first. A switchover that has succeeded is an operation too, and stands once. */
+/**
+ * Merges failovers, operations and versions of the spec into one list, newest first. A successful switchover
+ * is both a change of primary and an operation, but appears only once.
+ */
 export function lineOfTime(
   failovers: readonly FailoverDocument[],
   operations: readonly OperationDocument[],
@@ -45,6 +48,7 @@ export function lineOfTime(
   );
 }
 
+/** Checks whether the operation is the successful switchover that caused this change of primary. */
 function hasMade(
   { kind, status, member, startedAt, finishedAt }: OperationDocument,
   failover: FailoverDocument,

@@ -1,4 +1,4 @@
-/** A long operation: its title, its progress and its log. */
+/** Shows a long-running operation: its title, its progress and its log. */
 import { nameOfOperation, renderProgress } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { ActButton } from "../acting/act-button.tsx";
@@ -17,10 +17,13 @@ export const OPERATION_TONES: Readonly<Record<OperationDocument["status"], Tone>
 };
 
 const RESTART_TONES = { waiting: "plain", restarting: "busy", restarted: "good" } as const;
-/** The member of these is only one of several, or the one that has begun them. */
+/**
+ * The kinds of operation whose title names no member, because their `member` is only one of several, or the
+ * one that started the operation.
+ */
 const OF_CLUSTER: readonly string[] = ["restart", "authority-change", "initialize"];
 
-/** `Switchover to m2`, `Backup on m3` */
+/** Returns an operation's title, such as `Switchover to m2` or `Backup on m3`. */
 export function titleOf(operation: OperationDocument): string {
   const { kind, member } = operation;
   const name = nameOfOperation(operation).replace(/^./, (first) => first.toUpperCase());
@@ -28,7 +31,10 @@ export function titleOf(operation: OperationDocument): string {
   return `${name} ${kind === "switchover" ? "to" : kind === "backup" || kind === "rehearsal" ? "on" : "of"} ${member}`;
 }
 
-/** How far it is. `hasControls`: with the buttons that pause and cancel it. */
+/**
+ * Shows an operation's progress. With `hasControls`, it adds the buttons that pause, resume or cancel the
+ * operation, where its kind allows that.
+ */
 export function OperationProgress({
   operation,
   hasControls = false,
@@ -70,7 +76,7 @@ export function OperationProgress({
   );
 }
 
-/** Its log, oldest first. */
+/** Shows an operation's log, oldest entry first. */
 export function OperationLog({ operation }: Props) {
   return (
     <ol class="log">

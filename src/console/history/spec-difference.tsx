@@ -1,10 +1,10 @@
 import type { SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 
-/** One change may declare thousands of roles. */
+/** The list is limited because one version may declare thousands of roles. */
 const CHANGES_SHOWN = 100;
 const CHARACTERS_SHOWN = 4_000;
 
-/** What a version of the spec has removed and added. */
+/** Shows what one version of the spec has removed and added. */
 export function SpecDifference({ changes }: { readonly changes: readonly SpecChangeDocument[] }) {
   if (changes.length === 0) return <p class="quiet">No setting differs.</p>;
   return (

@@ -5,7 +5,10 @@ import { OperationProgress, titleOf } from "../history/operation-view.tsx";
 import { Note } from "../parts/blocks.tsx";
 import { Moment } from "../parts/time.tsx";
 
-/** Pauses, and work that runs or is scheduled. Nothing while all is calm. */
+/**
+ * Shows the pauses of automatic failover, a scheduled switchover and the running operations. Renders nothing
+ * if there are none.
+ */
 export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
   const { pauses, runningOperations, scheduledSwitchover: scheduled } = cluster;
   if (pauses.length + runningOperations.length === 0 && scheduled === null) return null;

@@ -3,7 +3,7 @@ import type { HostDocument } from "../../api/status/host-documents.ts";
 import { Status } from "../parts/blocks.tsx";
 import { listed } from "../parts/words.ts";
 
-/** Who hears whom, by what each host says of its own connections. */
+/** Shows a table of which member reaches which, based on what each host reports of its own connections. */
 export function Hearing({
   cluster,
   hosts,

@@ -11,13 +11,13 @@ import { counted, listed, renderSpan } from "../parts/words.ts";
 
 interface Props {
   readonly member: MemberDocument;
-  /** The member that it streams from. */
+  /** The name of the upstream from which the member streams, or null if none is known. */
   readonly source: string | null;
   readonly disks: HostDocument["disks"];
   readonly usage: UsageDocument | undefined;
 }
 
-/** One member in the picture. */
+/** The card of one member in the diagram of the cluster. */
 export function MemberCard({ member, source, disks, usage }: Props) {
   const { name, role, state, tags, stopped, work, pooler, pendingRestart, seenAgoMs } = member;
   const isHeard = state !== "unreachable" && state !== "unknown";
@@ -112,7 +112,7 @@ export function MemberCard({ member, source, disks, usage }: Props) {
   );
 }
 
-/** One line of a card. */
+/** One labelled line of a card. */
 export function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
   return (
     <div>
@@ -122,6 +122,7 @@ export function Fact({ label, children }: { readonly label: string; readonly chi
   );
 }
 
+/** The labels for the kinds of files that a disk holds. */
 const PLACES: Readonly<Record<string, string>> = { wal: "WAL", state: "guacamole", member: "guacamole" };
 
 function Disk({

@@ -22,15 +22,21 @@ interface Box {
 
 interface Measures {
   readonly width: number;
-  /** By the member's name. */
+  /** The position and size of each card, by the member's name. */
   readonly boxes: Readonly<Record<string, Box>>;
 }
 
-/** A card and the gap before it. With less room for each column, the tree becomes an indented list. */
+/**
+ * The width of a card and the gap before it. With less space for each column, the tree becomes an indented
+ * list.
+ */
 const COLUMN_PX_MIN = 310;
 const MOVE = { duration: 500, easing: "ease-in-out" } as const;
 
-/** Who follows whom. The browser lays the cards out; the lines are drawn where they have come to stand. */
+/**
+ * The diagram of the replication topology. The browser lays out the cards, and the connecting lines are then
+ * drawn from their measured positions.
+ */
 export function MembersPicture({ cluster, hosts, usage }: Props) {
   const places = placeMembers(withSite(cluster));
   const list = useRef<HTMLUListElement>(null);
@@ -95,7 +101,7 @@ export function MembersPicture({ cluster, hosts, usage }: Props) {
   );
 }
 
-/** Offsets, because they do not count a movement that is under way. */
+/** Measures a card by its offsets, because those are not affected by a running animation. */
 function boxOf({ offsetLeft, offsetTop, offsetWidth, offsetHeight }: HTMLElement): Box {
   return { left: offsetLeft, top: offsetTop, width: offsetWidth, height: offsetHeight };
 }

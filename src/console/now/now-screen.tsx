@@ -16,7 +16,10 @@ import { MembersPicture } from "./members-picture.tsx";
 import { Safety } from "./safety.tsx";
 import { verdictOf } from "./verdict.ts";
 
-/** Are writes accepted, and if not: since when, why, and what helps. Then the members. */
+/**
+ * The overview screen. It first shows whether writes are accepted, and if not, since when, why, and the
+ * remedy. The members follow.
+ */
 export function NowScreen({
   cluster,
   isStale,
@@ -108,10 +111,16 @@ export function NowScreen({
   );
 }
 
-/** An ordinary failover is over by then, and advice would only get in its way. */
+/**
+ * A remedy from `GET /v1/explain` is shown only after this delay. An ordinary failover has finished by then,
+ * and advice would only tempt the user to interfere with it.
+ */
 const ADVICE_AFTER_MS = 5_000;
 
-/** What the leader waits for, and what a person can do. Without a leader this member explains it by itself. */
+/**
+ * Shows what the Raft leader is waiting for, and what a person can do. Without a leader, the explanation
+ * comes from the member that serves the page.
+ */
 function WayOut({ cluster }: { readonly cluster: ClusterDocument }) {
   const { decision } = cluster;
   const { value: explained } = useRead("GET /v1/explain", {}, { everyMs: 10_000, version: shapeOf(cluster) });

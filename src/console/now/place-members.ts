@@ -1,22 +1,29 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 
-/** A member's place in the picture: a tree that grows from the primary to the right. */
+/**
+ * A member's position in the diagram, which is a tree with the primary on the left and its standbys to the
+ * right.
+ */
 export interface Place {
   readonly member: MemberDocument;
-  /** The member that it streams from now. Null: none, as far as is known. */
+  /** The name of the upstream from which the member streams now, or null if none is known. */
   readonly source: string | null;
-  /** Counted from 0. */
+  /** Columns and rows are counted from 0. */
   readonly column: number;
   readonly row: number;
-  /** It stands beside all that follow it. */
+  /** The number of rows that the member spans, so that it is beside all its downstream members. */
   readonly rows: number;
 }
 
-/** Each member once, every source before its followers. One without a source stands with those that follow the primary. */
+/**
+ * Lays out each member once, with every upstream before its downstream members. A member without a known
+ * upstream is placed among the primary's standbys.
+ */
 export function placeMembers(members: readonly MemberDocument[]): readonly Place[] {
   const zoneOf = ({ tags }: MemberDocument) => tags.zone ?? "";
   const waiting = new Set(members.toSorted((one, other) => zoneOf(one).localeCompare(zoneOf(other))));
-  // The last report of a member that cannot be reached says nothing of now.
+  // Only a streaming member has an upstream, because the last status of an unreachable member may be out of
+  // date.
   const sourceOf = ({ state, follows }: MemberDocument) => (state === "streaming" ? follows : null);
 
   function grow(member: MemberDocument, column: number, row: number): readonly Place[] {
@@ -40,7 +47,8 @@ export function placeMembers(members: readonly MemberDocument[]): readonly Place
   }
 
   const tree = growAll(({ role }) => role === "primary", 0, 0);
-  // Left over are all members before there is a primary, and reports of different ages that form a circle.
+  // Members remain unplaced if there is no primary yet, or if statuses of different ages form a cycle of
+  // upstreams.
   return [...tree, ...growAll(() => true, tree.length === 0 ? 0 : 1, endOf(tree))];
 }
 

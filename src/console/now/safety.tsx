@@ -14,7 +14,7 @@ interface Props {
   readonly primary: string;
 }
 
-/** How well the cluster would bear the next failure. */
+/** Shows the tiles that say how well the cluster would survive the next failure. */
 export function Safety({ cluster, primary }: Props) {
   const { short, long } = durabilityOf(cluster);
   return (

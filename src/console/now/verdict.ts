@@ -3,16 +3,24 @@ import { worstWarning } from "../../api/status/worst-warning.ts";
 import { toneOf } from "../parts/member-tone.ts";
 import { sentence, type Tone } from "../parts/words.ts";
 
-/** The answer to the first question of the night. */
+/**
+ * The banner of the overview screen, which answers the first question in an incident: whether writes are
+ * accepted.
+ */
 export interface Verdict {
   readonly tone: Tone;
   readonly headline: string;
   readonly reason: string;
-  /** Since when no write is accepted. Null: they are, or that is not known. */
+  /**
+   * The time since which no write has been accepted. Null if writes are accepted, or if the time is unknown.
+   */
   readonly since: { readonly at: string; readonly isExact: boolean } | null;
 }
 
-/** The banner begins with the worst thing that is true: that writes are not accepted, or else the worst warning. */
+/**
+ * Returns the banner, whose headline is the worst current problem: that writes are not accepted (or not known
+ * to be), or else the worst warning.
+ */
 export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   const writes = writesOf(cluster, isStale);
   const worst = worstWarning(cluster);
@@ -21,7 +29,10 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   return { ...writes, tone, headline: worst.text, reason: `${writes.headline}. ${writes.reason}` };
 }
 
-/** Whether writes are accepted. It says neither yes nor no where the answering member cannot know. */
+/**
+ * Describes whether writes are accepted. The result says neither yes nor no if the answering member cannot
+ * know.
+ */
 export function writesOf(cluster: ClusterDocument, isStale: boolean): Verdict {
   const { isWritable, members, freshness, raft, reign } = cluster;
   const member = freshness.answeredBy;

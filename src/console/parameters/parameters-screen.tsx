@@ -10,7 +10,10 @@ import { counted, listed } from "../parts/words.ts";
 
 type Parameter = ParametersDocument["parameters"][number];
 
-/** PostgreSQL's parameters as the servers report them, with those that wait for a restart first. */
+/**
+ * The screen that shows PostgreSQL's parameters as the servers report them. Parameters that wait for a
+ * restart or differ from the configured value come first.
+ */
 export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const version = JSON.stringify([
     cluster.generation,
@@ -144,7 +147,7 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
   );
 }
 
-/** Members that agree stand on one line. */
+/** Shows a parameter's values, with one line for each group of members that agree. */
 function Values({ parameter: { members, overrides } }: { readonly parameter: Parameter }) {
   const keyOf = ({ effective, desired, pendingRestart, isDrifting }: Parameter["members"][number]) =>
     JSON.stringify([effective, pendingRestart, isDrifting, pendingRestart || isDrifting ? desired : null]);

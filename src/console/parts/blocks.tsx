@@ -1,4 +1,4 @@
-/** The blocks that every screen is made of. */
+/** The basic components from which every screen is built. */
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
 import type { Read } from "../client/use-read.ts";
@@ -10,7 +10,7 @@ interface Holding {
   readonly children: ComponentChildren;
 }
 
-/** A state in a word, with its shape and its colour. */
+/** Shows a state as a short text, with the icon and the colour of its tone. */
 export function Status({ tone, children }: Holding & { readonly tone: Tone }) {
   return (
     <span class={`status ${tone}`}>
@@ -20,7 +20,7 @@ export function Status({ tone, children }: Holding & { readonly tone: Tone }) {
   );
 }
 
-/** A titled part of a screen. `tools` stand beside the title. */
+/** A titled section of a screen. The controls in `tools` are shown beside the title. */
 export function Card({
   title,
   tools,
@@ -38,7 +38,7 @@ export function Card({
   );
 }
 
-/** Something that a person should read. */
+/** A highlighted message that the user should read. */
 export function Note({ tone, children }: Holding & { readonly tone: Tone }) {
   return (
     <div class={`note ${tone}`}>
@@ -48,7 +48,7 @@ export function Note({ tone, children }: Holding & { readonly tone: Tone }) {
   );
 }
 
-/** One fact in a row of `tiles`. */
+/** One labelled value in a list with the CSS class `tiles`. */
 export function Tile({
   label,
   value,
@@ -63,7 +63,10 @@ export function Tile({
   );
 }
 
-/** A bar beside words that say the same. @param share from 0 to 1. */
+/**
+ * A progress bar. It is hidden from screen readers, because a text beside it says the same.
+ * @param share the filled fraction, from 0 to 1.
+ */
 export function Bar({
   share,
   from = 0,
@@ -81,7 +84,10 @@ export function Bar({
   );
 }
 
-/** Shows a read's value. One that is missing, or too old, never passes for the present. */
+/**
+ * Shows the value of a polled read. A missing value is shown as loading or as an error, and a stale value is
+ * labelled as stale, so that neither looks current.
+ */
 export function Loaded<Value>({
   read,
   children,

@@ -1,11 +1,11 @@
-/** Command lines that can be copied. */
+/** Components that show command lines with a button to copy them. */
 import { useSignal } from "@preact/signals";
 import { Icon } from "./icon.tsx";
 import { splitAdvice } from "./words.ts";
 
 const TOLD_MS = 2_000;
 
-/** One command line. */
+/** Shows one command line with its copy button. */
 export function Command({ text, isBlock = false }: { readonly text: string; readonly isBlock?: boolean }) {
   const told = useSignal("");
   const tell = (words: string) => {
@@ -30,7 +30,7 @@ export function Command({ text, isBlock = false }: { readonly text: string; read
   );
 }
 
-/** A sentence of the API, with its commands set off. */
+/** Shows a text from the API, with each quoted command in it rendered as a `Command`. */
 export function Advice({ text }: { readonly text: string }) {
   return (
     <>{splitAdvice(text).map((part, at) => (at % 2 === 0 ? part : <Command key={part} text={part} />))}</>

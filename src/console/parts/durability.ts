@@ -1,7 +1,10 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { counted, listed } from "./words.ts";
 
-/** Which standbys a commit waits for, by the rule in force and not by the one that is set. */
+/**
+ * Describes which standbys a commit waits for, by the synchronous standbys that are in effect rather than by
+ * the configured mode.
+ */
 export function durabilityOf({ reign, durability, warnings }: ClusterDocument): {
   readonly short: string;
   readonly long: string;
@@ -24,7 +27,7 @@ export function durabilityOf({ reign, durability, warnings }: ClusterDocument): 
   };
 }
 
-/** `m2 or m3`, `2 of m2, m3 and m4` */
+/** Formats the standbys that a commit waits for, such as `m2 or m3` or `2 of m2, m3 and m4`. */
 export function awaitedOf({
   k,
   standbys,

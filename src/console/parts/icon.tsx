@@ -1,6 +1,9 @@
 const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z";
 
-/** Strokes on a square of 20. Each tone has a shape of its own, so that nothing is told by colour alone. */
+/**
+ * The SVG path of each icon, on a 20 by 20 grid. Each tone has its own shape, so that no meaning depends on
+ * colour alone.
+ */
 const STROKES = {
   good: `${CIRCLE}M6.8 10.2l2.2 2.2 4.2-4.6`,
   warn: "M10 3l7.8 13.6H2.2zM10 8.4v3.6M10 14.3v.1",
@@ -22,7 +25,7 @@ const STROKES = {
 
 export type IconName = keyof typeof STROKES;
 
-/** Always beside words, so screen readers skip it. */
+/** An icon always appears beside a text, so it is hidden from screen readers. */
 export function Icon({ name }: { readonly name: IconName }) {
   return (
     <svg class={`icon icon-${name}`} viewBox="0 0 20 20" aria-hidden="true">

@@ -9,7 +9,10 @@ const STATES: readonly (readonly [Tone, readonly string[]])[] = [
   ["plain", ["empty"]],
 ];
 
-/** A state that has no tone of its own is a warning. */
+/**
+ * Returns the tone in which a member's state is shown. A member that was stopped on purpose is `plain`, and a
+ * state that is not listed is `warn`.
+ */
 export function toneOf({ state, stopped }: MemberDocument): Tone {
   if (stopped !== null && (state === "stopped" || stopped.isHostAway)) return "plain";
   return STATES.find(([, states]) => states.includes(state))?.[0] ?? "warn";

@@ -1,20 +1,20 @@
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 
-/** A column's head, and its cell of each row. */
+/** A column's heading, and the function that renders its cell for a row. */
 export type Column<Row> = readonly [head: string, cell: (row: Row) => ComponentChildren];
 
 interface Props<Row> {
   readonly rows: readonly Row[];
-  /** The first names its row. */
+  /** The cells of the first column are the row headings. */
   readonly columns: readonly Column<Row>[];
-  /** Stands in place of a table without rows. */
+  /** The content that is shown instead of the table if there are no rows. */
   readonly empty?: ComponentChildren;
 }
 
 const ROWS_AT_FIRST = 100;
 
-/** On a narrow screen each row becomes a block, with the heads as labels. */
+/** On a narrow screen each row becomes a block, with the column headings as labels. */
 export function Table<Row>({ rows, columns, empty }: Props<Row>) {
   const isWhole = useSignal(false);
   if (rows.length === 0) return empty === undefined ? null : <p class="quiet">{empty}</p>;

@@ -1,4 +1,4 @@
-/** Times, in the browser's zone. Each has its exact instant as its title. */
+/** Components that show times in the browser's time zone. Each has the exact timestamp as its tooltip. */
 import { toLocalTime } from "../../api/http/instant.ts";
 import { wallMs } from "../client/clock.ts";
 import { renderSpan } from "./words.ts";
@@ -9,7 +9,9 @@ interface At {
   readonly at: string;
 }
 
-/** `2026-12-27 03:12:04 +01:00`, which can be pasted into `--to`. */
+/**
+ * Shows a time like `2026-12-27 03:12:04 +01:00`, which can be pasted into `guacamole restore begin --to`.
+ */
 export function Moment({ at }: At) {
   return (
     <time dateTime={at} title={at}>
@@ -18,7 +20,7 @@ export function Moment({ at }: At) {
   );
 }
 
-/** How long it has been since then, or will be until then. It counts by itself. */
+/** Shows the duration between now and a past or future time, and updates it each second. */
 export function Since({ at }: At) {
   return (
     <time dateTime={at} title={at}>
@@ -27,7 +29,7 @@ export function Since({ at }: At) {
   );
 }
 
-/** `Sunday 27 December 2026` */
+/** Formats the day of a timestamp, such as `Sunday 27 December 2026`. */
 export function dayOf(at: string): string {
   return DAY.format(new Date(at));
 }

@@ -2,7 +2,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { Note } from "./blocks.tsx";
 import { Advice } from "./command.tsx";
 
-/** Warnings of `status`, each with its remedy. */
+/** Shows the warnings of `guacamole status`, each with its remedy. */
 export function Warnings({ warnings }: Pick<ClusterDocument, "warnings">) {
   return (
     <>

@@ -1,6 +1,6 @@
-/** Small things in words. */
+/** Formats durations, counts, lists and sentences for the console. */
 
-/** How something is doing. */
+/** The category of a state, which selects its colour and icon. */
 export type Tone = "good" | "warn" | "bad" | "busy" | "unknown" | "plain";
 
 const UNITS = [
@@ -10,7 +10,10 @@ const UNITS = [
   ["s", 1_000],
 ] as const;
 
-/** In the largest unit, with the next one while that matters: `42 s`, `3 min 5 s`, `17 h`. */
+/**
+ * Formats a duration in its largest unit, and adds the next smaller unit while the number is below 10: `42
+ * s`, `3 min 5 s`, `17 h`.
+ */
 export function renderSpan(durationMs: number): string {
   const at = UNITS.findIndex(([, unitMs]) => durationMs >= unitMs);
   const [unit, unitMs] = UNITS[at] ?? ["s", 1_000];
@@ -21,12 +24,12 @@ export function renderSpan(durationMs: number): string {
   return rest === 0 ? first : `${first} ${rest} ${next?.[0]}`;
 }
 
-/** `1 standby`, `2 standbys` */
+/** Formats a count with its noun: `1 standby`, `2 standbys`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** `m1, m2 and m3` */
+/** Formats a list of names: `m1, m2 and m3`. */
 export function listed(
   names: readonly string[],
   type: "conjunction" | "disjunction" = "conjunction",
@@ -34,17 +37,23 @@ export function listed(
   return new Intl.ListFormat("en-GB", { type }).format(names);
 }
 
-/** A clause of the API as a sentence. A member's name keeps its case. */
+/**
+ * Turns a clause from the API into a sentence, with a capital letter and a full stop. A leading member name
+ * from `names` keeps its case.
+ */
 export function sentence(clause: string, names: readonly string[] = []): string {
   const isName = names.includes(clause.split(/[ :,]/, 1)[0] ?? "");
   const begun = isName ? clause : `${clause.charAt(0).toUpperCase()}${clause.slice(1)}`;
   return /[.!?]$/.test(begun) ? begun : `${begun}.`;
 }
 
-/** The API puts a command into single quotes. An argument in double quotes may have more of them. */
+/**
+ * Matches a command in a text from the API, which puts commands in single quotes. An argument in double
+ * quotes may itself contain single quotes.
+ */
 const COMMAND = /'((?:guacamole|systemctl|journalctl|pg_ctl) (?:[^'"]|"(?:[^"\\]|\\.)*")*)'/;
 
-/** The words and the commands of a piece of advice, by turns. It begins with words. */
+/** Splits a text into prose and commands, which alternate. The first element is prose. */
 export function splitAdvice(advice: string): readonly string[] {
   return advice.split(COMMAND);
 }

@@ -5,9 +5,9 @@ import { renderLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 import { counted } from "../parts/words.ts";
 
-/** Publications, their consumers, and subscriptions. */
+/** Shows logical replication: the publications, their consumers, and the subscriptions. */
 export function Logical({ version }: { readonly version: number }) {
-  // The primary asks each subscription's publisher.
+  // The interval is long because, for each read, the primary asks every subscription's publisher.
   const rhythm = { everyMs: 10_000, version };
   const publications = useRead("GET /v1/replication/publications", {}, rhythm);
   const consumers = useRead("GET /v1/replication/consumers", {}, rhythm);
@@ -97,7 +97,10 @@ function Declared({
   );
 }
 
-/** One that is declared as it should be may still receive nothing. */
+/**
+ * Shows a subscription's state. A subscription that matches its declaration may still receive nothing, so its
+ * live status is checked too.
+ */
 function Subscription({ row }: { readonly row: SubscriptionDocument }) {
   const { state, now, wish, isPausedByRestore } = row;
   if (isPausedByRestore === true) return <Status tone="warn">paused by a restore</Status>;

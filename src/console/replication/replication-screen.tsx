@@ -13,7 +13,7 @@ interface Props {
   readonly cluster: ClusterDocument;
 }
 
-/** Standbys, slots, logical replication and poolers. */
+/** The screen that shows the standbys, the replication slots, logical replication and the poolers. */
 export function ReplicationScreen({ cluster }: Props) {
   return (
     <>

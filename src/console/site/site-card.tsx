@@ -4,7 +4,7 @@ import { Status } from "../parts/blocks.tsx";
 import { renderLag } from "../parts/member-state.tsx";
 import { renderSpan } from "../parts/words.ts";
 
-/** The other site, or the source, in the picture of the members. */
+/** The card that represents the other site, or the remote primary, in the diagram of the members. */
 export function SiteCard({ site }: { readonly site: SiteDocument }) {
   const { other, source, head, hosts, isStreaming, lagBytes, heardAgoMs, problem } = site;
   const tone = isStreaming === true ? "good" : isStreaming === null ? "unknown" : "bad";

@@ -1,10 +1,16 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 
-/** No member's name has a space. */
+/**
+ * The name of the pseudo-member that represents the other site. It cannot collide with a real member, because
+ * member names contain no spaces.
+ */
 export const OTHER_SITE = "other site";
 
-/** The members, and the other site as one more: before the head that follows it, or behind the primary that feeds it. */
+/**
+ * Returns the members plus a pseudo-member for the other site. In a standby cluster it is the upstream of the
+ * standby leader (`site.head`), and in the primary site it is a standby of the primary.
+ */
 export function withSite({ members, site, reign }: ClusterDocument): readonly MemberDocument[] {
   const [first] = members;
   if (site === undefined || first === undefined || (site.other === null && site.head === null))

@@ -1,11 +1,11 @@
-/** What an answer of `GET /v1/explain` means, in words. */
+/** Turns an answer of `GET /v1/explain`, which predicts the effect of losing members, into text. */
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
 import type { PriceDocument } from "../../api/http/price-document.ts";
 import { wordLosses, wordUnknown } from "../../cluster/failover/price.ts";
 import { awaitedOf } from "../parts/durability.ts";
 import type { Tone } from "../parts/words.ts";
 
-/** The outcome of a loss, in a few words. */
+/** Summarizes the predicted outcome of losing members in a few words. */
 export function outcomeOf({
   outcome,
   successor,
@@ -34,7 +34,7 @@ export function outcomeOf({
   }
 }
 
-/** What else follows from a loss, a sentence each. */
+/** Returns the further consequences of losing the members, with one sentence for each. */
 export function consequencesOf(explained: ExplanationDocument): readonly string[] {
   const { lost, successor, cohort, passedOver, isMajorityLeft, price } = explained;
   return [
@@ -54,7 +54,10 @@ function lossesOn(price: PriceDocument, successor: string): readonly string[] {
   return [...wordLosses({ ...price, slots }), ...wordUnknown(price)];
 }
 
-/** The record's reason why a member was not appointed, without the words of the rules. */
+/**
+ * Returns the recorded reason why a member was not chosen for promotion. Two reasons that earlier releases
+ * recorded in internal terms are reworded.
+ */
 export function whyPassedOver(reason: string): string {
   return reason.replace(/^as good$/, "as much WAL").replace(/^no pledged standby \((.*)\)$/, "not ready: $1");
 }

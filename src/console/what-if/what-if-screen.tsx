@@ -11,7 +11,10 @@ import { Table } from "../parts/table.tsx";
 import { listed } from "../parts/words.ts";
 import { consequencesOf, outcomeOf } from "./outcomes.ts";
 
-/** Choose members to lose: the code that would decide says what follows. */
+/**
+ * The screen on which the user selects members to lose. The prediction comes from the same code that would
+ * decide a real failover.
+ */
 export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const { members } = cluster;
   const chosen = useSignal<readonly string[]>([]);
