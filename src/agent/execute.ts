@@ -1,11 +1,17 @@
-/** Carries out one action of a plan. Decides nothing: every `if` lives in `decision/`. Each branch may run twice. */
+/**
+ * Carries out the actions of a plan. This file makes no decisions: those belong in `decision/`. Each action
+ * must be safe to run twice.
+ */
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Action } from "../decision/plan.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
 
-/** An action that did not work. What is then true is seen by the next look. */
+/**
+ * The error of an action that the supervisor refused or that failed there. The member's next check shows the
+ * resulting state.
+ */
 export class ActionFailed extends Error {
   override readonly name = "ActionFailed";
   readonly action: Action["kind"];
@@ -18,7 +24,10 @@ export class ActionFailed extends Error {
   }
 }
 
-/** Whether WAL could not be had from the archive. If a pledge or another epoch came first, that says nothing of it. */
+/**
+ * Checks whether the error shows that WAL could not be fetched from the archive. A fetch that was refused
+ * because of a pledge or a newer epoch is no evidence about the archive.
+ */
 export function saysOfArchive(error: unknown): boolean {
   if (!(error instanceof ActionFailed) || error.action !== "fetch-wal") return false;
   return error.code !== "pledged" && error.code !== "stale-epoch";
@@ -26,15 +35,19 @@ export function saysOfArchive(error: unknown): boolean {
 
 const SECOND_MS = 1_000;
 const HOUR_MS = 3_600_000;
-/** How long a clean stop may stand still before it becomes an immediate one. */
+/** How long a clean stop may make no progress before it becomes an immediate stop. */
 const STOP_STILL_MS = 10 * SECOND_MS;
 
-/** @throws {ActionFailed} if the supervisor refused or failed; any error of the connections beneath. */
+/**
+ * Carries out one action.
+ * @throws {ActionFailed} if the supervisor refused the action or failed at it. Errors of the connections to
+ * the supervisor and to PostgreSQL are passed on.
+ */
 export async function perform(action: Action, postgres: LocalPostgres): Promise<void> {
   switch (action.kind) {
     case "provision":
       return postgres.probe.provision(10 * SECOND_MS);
-    // Its answer is what matters, and `BackupCloneWatch` keeps that.
+    // Only the resulting list matters, so `BackupCloneWatch` makes this request and stores the answer.
     case "list-backups":
       return;
     case "drain-poolers":
@@ -49,7 +62,8 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     default: {
       const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what, postgres));
       let response = await ask(action);
-      // A supervisor of an older release ends no standby for its clone.
+      // A supervisor of an older release does not stop a running standby in order to clone it, so the member
+      // stops it and asks again.
       if (!response.ok && response.code === "running" && action.kind === "clone") {
         const stopped = await ask({ kind: "stop", mode: "fast" });
         response = stopped.ok ? await ask(action) : stopped;
@@ -61,7 +75,11 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
   }
 }
 
-/** The same for the actions of one plan, to be called with each in turn. The failure of a mere attempt is only logged. */
+/**
+ * Returns a function that carries out the actions of one plan, and must be called with each action in order.
+ * It skips actions that were already sent along with a `configure`. If an optional checkpoint (one with
+ * `attemptMs`) fails, the failure is only logged.
+ */
 export function performerOf(
   actions: readonly Action[],
   postgres: LocalPostgres,
@@ -80,7 +98,11 @@ export function performerOf(
   };
 }
 
-/** A reload and a promotion that come next travel in the same request. @returns those that the supervisor has carried out. */
+/**
+ * Sends a `configure` request. A reload and a promotion that directly follow it in the plan are sent in the
+ * same request.
+ * @returns those following actions, if the supervisor has carried them out.
+ */
 async function configure(
   action: Extract<Action, { kind: "configure" }>,
   [reload, promote]: readonly Action[],
@@ -114,7 +136,10 @@ function checkpoint(
   return probe.checkpoint(attemptMs, true, whileAdvancing ? moreMs : undefined);
 }
 
-/** What was ended is told also if the rest fails. */
+/**
+ * Unblocks a standby's replay, by resuming it or by terminating the sessions that it waits for. Terminated
+ * sessions are reported even if a later step fails.
+ */
 async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<void> {
   const sessions = new Set<string>();
   try {

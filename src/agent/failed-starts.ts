@@ -3,17 +3,27 @@ import { ENDS_AT_START, showsDamage } from "../cluster/status/start-failure.ts";
 import type { MemberView } from "../decision/member-view.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 
-/** Fewer may be chance, such as a kill during a recovery. */
+/**
+ * The number of failed starts from which they are reported as a problem. Fewer may be chance, such as a kill
+ * during recovery.
+ */
 const TOLD_FROM = 3;
 
-/** A standby opens before it has replayed all its WAL, and may still end at a later record. A delayed one never has replayed all. */
+/**
+ * Checks whether a start has succeeded. A standby accepts connections before it has replayed all its local
+ * WAL, and may still exit at a later record, so it must have finished that replay too. A delayed standby is
+ * exempt, because it never has replayed everything.
+ */
 export function hasStarted(postgres: PostgresStatus): boolean {
   const isReplaying =
     postgres.kind === "standby" && postgres.isReplayingOwnWal === true && postgres.late === undefined;
   return isOpen(postgres) && !isReplaying;
 }
 
-/** What is known of the starts of PostgreSQL that have failed since one succeeded. */
+/**
+ * Counts the starts of PostgreSQL that have failed since the last successful one, and remembers the last
+ * fatal error.
+ */
 export class FailedStarts {
   #count = 0;
   #fatal: string | null = null;
@@ -22,25 +32,32 @@ export class FailedStarts {
     return { failedStarts: this.#count, isDamaged: this.#fatal !== null && showsDamage(this.#fatal) };
   }
 
-  /** As `startProblem` in `MemberStatus`. */
+  /** The text for `startProblem` in `MemberStatus`. Undefined until enough starts have failed. */
   get problem(): string | undefined {
     if (this.#count < TOLD_FROM) return undefined;
     return `${ENDS_AT_START}, ${this.#fatal === null ? "for a reason that its own log has" : `with ${this.#fatal}`}`;
   }
 
-  /** @param isOutOfSpace a full disk has its own warning. */
+  /**
+   * Counts a failed start if the event is the postmaster's exit during a start.
+   * @param isOutOfSpace whether the disk is full. The exit is then not counted, because a full disk has its
+   * own warning.
+   */
   note(event: SupervisorEvent, wasStarting: boolean, isOutOfSpace: boolean): void {
     if (event.kind !== "postmaster-exited") return;
-    // A start that fails before reading the data is the supervisor's to report.
+    // The supervisor itself reports a start that fails before PostgreSQL has read the data.
     if (event.isBeforeData !== true && wasStarting && !isOutOfSpace) this.#count += 1;
   }
 
-  /** PostgreSQL does not run. @param fatal why it has ended; absent if it did not say. */
+  /**
+   * Records why PostgreSQL is stopped.
+   * @param fatal PostgreSQL's fatal error, or undefined if it logged none.
+   */
   noteEnd(fatal: string | undefined): void {
     this.#fatal = fatal ?? null;
   }
 
-  /** PostgreSQL runs, or has other data. */
+  /** Resets the record, once PostgreSQL has started or its data was replaced. */
   forget(): void {
     this.#count = 0;
     this.#fatal = null;

@@ -1,6 +1,7 @@
 /**
- * Ends the sessions that former members still have on the local PostgreSQL. Their certificates open no new ones: `pg_ident.conf` names the
- * members of today. But a session is checked only when it begins.
+ * Terminates the sessions that removed members still have on the local PostgreSQL. Their certificates cannot
+ * open new sessions, because `pg_ident.conf` names only the current members. But PostgreSQL authenticates a
+ * session only when it starts.
  */
 
 import { commonNameOf } from "../cluster/identity/common-name.ts";
@@ -9,12 +10,18 @@ import { LoopBase, type SideLoop } from "./side-loops.ts";
 import type { Pause } from "./wakeable-loop.ts";
 
 export interface FormerMembersOptions extends OwnMember {
-  /** Ends the sessions of these certificates. Rejects if PostgreSQL does not answer. @returns how many there were. */
+  /**
+   * `endSessionsOf` terminates the sessions of the certificates with these common names, and returns how many
+   * there were. It rejects if PostgreSQL does not answer.
+   */
   readonly server: { endSessionsOf(commonNames: readonly string[], deadlineMs: number): Promise<number> };
 }
 
 const DEADLINE_MS = 5_000;
-/** PostgreSQL may not have read its new files yet. */
+/**
+ * The delay before sessions are searched again after a removal or a termination, because PostgreSQL may not
+ * have reloaded `pg_ident.conf` yet.
+ */
 const AGAIN_MS = 5_000;
 const CALM_MS = 60_000;
 

@@ -1,7 +1,13 @@
 /**
- * The leader's loop: while this member leads, it turns the cluster state and the observations into the next command.
+ * The leader's loop. While this member is the Raft leader, the loop turns the cluster state and the members'
+ * observations into the next command, such as a fence, an appointment or a change of the synchronous
+ * standbys.
  *
- * An observation, an applied command or a deadline starts a turn. It does one thing at a time, and the next turn sees the result.
+ * The decisions are pure functions in `decision/`. This file supplies what they cannot know, chiefly since
+ * when something has been so, and carries out their result. Those times are kept only in memory.
+ *
+ * An observation, an applied command or a deadline starts an iteration. Each iteration proposes at most one
+ * command and waits for it, so that the next iteration sees the result.
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -45,33 +51,55 @@ import { PriceWatch, type PriceWatchOptions } from "./failover/price-watch.ts";
 import { leads, type OwnMember, propose } from "./own-member.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
-/** What follows on a change may wait for a time of its own, and is not to be late. */
+/**
+ * How long the cluster state must be unchanged before the loop may sleep for long. A decision that follows a
+ * change may have a delay of its own, and must not be late.
+ */
 const SETTLED_MS = 5_000;
-/** Records that are due at a time, such as the end of a grant, are late by so much at most, unless the Raft group is at rest too. */
+/**
+ * The longest sleep of the idle loop, unless the Raft group's heartbeats have slowed down too. Commands that
+ * are due at a given time, such as the expiry of a grant, are late by at most this much.
+ */
 const PAUSE_MS_MAX = 500;
-/** Then each second look of the member starts a turn, and the timer stays behind that. */
+/**
+ * While the Raft group is idle, routine statuses do not wake the loop for this many of the member's check
+ * intervals. So every second check of the member starts an iteration, and the loop's own timer (`LOOKS_MAX`
+ * intervals) would fire only after that.
+ */
 const LOOKS_SLEPT = 1.5;
 const LOOKS_MAX = 2.5;
 
 export interface LeaderLoopOptions extends Omit<OwnMember, "status"> {
-  /** Gives a lease to this member itself. */
+  /** Grants a lease to this member itself, when the leader is also the primary. */
   readonly grantHere: (grant: LeaseGrant) => void;
-  /** Runs the hook before-switchover on the primary's host. The error is its reason for a refusal. Never rejects. */
+  /**
+   * Runs the hook `before-switchover` on the primary's host. The error is the reason for a refusal. Never
+   * rejects.
+   */
   readonly mayHandOver: (primaryId: MemberId, targetId: MemberId) => Promise<Result<null, string>>;
   readonly isRefusing: PortWatchOptions["isRefusing"];
   readonly gatherFacts: PriceWatchOptions["gatherFacts"];
 }
 
-/** Silence causes no event, so the loop looks this often, unless the cluster is at rest. */
+/**
+ * The interval between iterations while the cluster is not idle. The loop has to poll, because a member that
+ * stops responding causes no event.
+ */
 const LOOK_MS = 50;
-/** Nobody asks for more, and a time that ticks would keep the status changing. */
+/**
+ * The cap on `heldMs` in the leader's status. No reader needs a higher value, and a value that kept growing
+ * would keep changing the status.
+ */
 const HELD_MS_MAX = 5_000;
 const PROPOSE_DEADLINE_MS = 5_000;
-/** Votes and transfers need messages to take effect, so asking earlier would only repeat them. */
+/**
+ * The minimum interval between requests to change the Raft configuration or to transfer the leadership. Both
+ * need an exchange of messages to take effect, so an earlier request would only be a duplicate.
+ */
 const REPEAT_MS = 200;
 /**
- * A voter that was silent for this long is replaced. With a shorter time each reboot would move votes. Meanwhile the group survives one
- * failure fewer.
+ * A voter that has been unresponsive for this long is replaced. With a shorter time, each reboot would move
+ * votes. Until the replacement, the group survives one failure fewer.
  */
 const VOTER_SILENT_MS_MAX = 5 * 60_000;
 
@@ -81,7 +109,10 @@ export class LeaderLoop {
   #unsubscribe: () => void = () => {};
   #configAskedAtMs = Number.NEGATIVE_INFINITY;
   #isConfigWanted = false;
-  /** The commit index at the start of this member's leadership. Before it is applied, the state may lack members of the group. */
+  /**
+   * The commit index at the start of this member's term as leader. Until that index is applied, the cluster
+   * state may lack members of the Raft group.
+   */
   #ready: { readonly term: Term; readonly index: LogIndex } | null = null;
   #config: { readonly reason: Reason; readonly detail: string | null } | null = null;
   #formerLeaderId: MemberId | null = null;
@@ -91,7 +122,10 @@ export class LeaderLoop {
   #currentTerm: Term | null = null;
   #reign: ReignSeen = NO_REIGN_SEEN;
   #primaries: readonly PrimarySeen[] = [];
-  /** The other site's offer that is not decided yet. */
+  /**
+   * The other site's undecided offer of a site switchover: its term, and since when this member has known of
+   * it.
+   */
   #offer: { readonly term: number; readonly sinceMs: number } | null = null;
   #handOver: HandOver | null = null;
   #restart: RestartSeen = NO_RESTART_SEEN;
@@ -114,7 +148,10 @@ export class LeaderLoop {
     this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
-  /** The leader's last decision with its reason. Null: another member leads. */
+  /**
+   * The leader's last decision with its reason, for the member's status. Null if this member is not the
+   * leader.
+   */
   get decision(): Leading | null {
     if (this.#decision === null) return null;
     const sinceMs = this.#options.clock.nowMs() - this.#decision.sinceMs;
@@ -124,7 +161,7 @@ export class LeaderLoop {
     return this.#config === null ? leading : { ...leading, voters: told(this.#config) };
   }
 
-  /** As the leader's decisions have it. */
+  /** The primary's last known WAL position, which is the one that the leader's decisions use. */
   get primaryLsn(): Lsn | null {
     return this.#grants.primaryLsn;
   }
@@ -159,7 +196,11 @@ export class LeaderLoop {
     this.#currentLeaderId = leaderId;
   }
 
-  /** Also while another member leads, because this one may have to continue. */
+  /**
+   * Records since when the current epoch, its fence and a site's offer have been known, and the primary's
+   * last status. This also runs while another member leads, because this member may become the leader in the
+   * middle of a failover.
+   */
   #noteReign(): void {
     const { consensus, clock } = this.#options;
     this.#reign = seeReign(this.#reign, reignFollowedBy(consensus.state), clock.nowMs());
@@ -237,12 +278,13 @@ export class LeaderLoop {
     this.#prices.consider(view, urgent, this.#returnWaits, () => this.#loop.wake());
     const decision =
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
-    // It comes every minute, and says nothing of the cluster.
+    // The routine recording of members' positions comes every minute and reveals nothing about the cluster,
+    // so the underlying decision is shown instead.
     this.#note(decision.reason === "log-noted" ? urgent : decision);
     return this.#rest.pauseMs(view, decision) ?? this.#carryOut(decision, nowMs);
   }
 
-  /** Whether everything that was committed before this member's leadership is applied here. */
+  /** Checks whether this member has applied everything that was committed before it became the leader. */
   #isInformed(): boolean {
     const { raft, appliedIndex } = this.#options.consensus;
     if (this.#ready?.term !== raft.term) this.#ready = { term: raft.term, index: raft.commitIndex };
@@ -271,7 +313,10 @@ export class LeaderLoop {
     this.#options.consensus.changeConfig(decision.target);
   }
 
-  /** A desired configuration is tried until it is in effect. This withdraws one with members that are gone. */
+  /**
+   * Withdraws the requested Raft configuration by requesting the current one. Consensus retries a requested
+   * configuration until it is in effect, and it may name members that are gone.
+   */
   #withdrawConfig({ raft }: GroupView): void {
     if (!this.#isConfigWanted) return;
     this.#isConfigWanted = false;
@@ -279,7 +324,10 @@ export class LeaderLoop {
     this.#options.consensus.changeConfig({ voters, learners });
   }
 
-  /** Logs a decision when it changes. A time in its detail grows with every turn, and is no change. */
+  /**
+   * Stores the decision, and logs it if it has changed. Durations in its detail are ignored in that
+   * comparison, because they grow with every iteration.
+   */
   #note(decision: ClusterDecision): void {
     const detail = decision.kind === "hold" ? decision.detail : null;
     const { reason, kind } = decision;
@@ -309,7 +357,10 @@ export class LeaderLoop {
     }
   }
 
-  /** Outside the turns, because a slow hook must not delay a failover. */
+  /**
+   * Runs the hook `before-switchover`, and stores its answer for a later iteration. The loop does not wait
+   * for the hook, because a slow hook must not delay a failover.
+   */
   async #askHandOver(question: HandOverQuestion): Promise<void> {
     this.#handOver = { question, answer: null };
     const answer = await this.#options.mayHandOver(question.primaryId, question.targetId);
@@ -318,7 +369,11 @@ export class LeaderLoop {
     this.#loop.wake();
   }
 
-  /** @returns 0 if the command was applied (there may be more to do), otherwise a pause. */
+  /**
+   * Proposes a command.
+   * @returns the delay before the next iteration, which is 0 if the command was applied, because there may be
+   * more to do.
+   */
   async #propose(change: Change): Promise<number> {
     const result = await propose(this.#options, change, PROPOSE_DEADLINE_MS, "leader");
     if (result.kind === "applied" && result.outcome.ok) return 0;
@@ -336,7 +391,10 @@ function stopping(view: ClusterView): ReadonlySet<MemberId> {
   return new Set(view.state.members.filter((member) => isStopping(view, member)).map(({ id }) => id));
 }
 
-/** A host under maintenance is expected to fall silent. */
+/**
+ * Returns the members that should lose their vote for being unresponsive. A host under maintenance is
+ * included immediately, because it is expected to stop responding.
+ */
 function longSilent(view: ClusterView): ReadonlySet<MemberId> {
   const ids = view.state.members.map(({ id }) => id);
   return new Set(ids.filter((id) => silentMs(view, id) >= VOTER_SILENT_MS_MAX || isHostAway(view.state, id)));
@@ -346,14 +404,21 @@ function withoutTimes(detail: string | null): string | undefined {
   return detail?.replaceAll(/[\d.]+ m?s\b/g, "");
 }
 
-// When the leader's loop may sleep for long: nothing has happened for a while, and nobody can have been silent for long before it wakes.
+// Decides when the leader's loop may sleep for long. That requires that nothing has happened for a while, and
+// that no member can have been unresponsive for long by the time the loop wakes.
 
 export class LeaderRest {
-  /** `state` null: the next one differs only by a note of the log. */
+  /**
+   * The cluster state that has been unchanged since `sinceMs`. `state` is null after the routine recording of
+   * members' positions, so that the next state is not taken for a change.
+   */
   #steady: { readonly state: ClusterState | null; readonly sinceMs: number } | null = null;
   #sleepsUntilMs = Number.NEGATIVE_INFINITY;
 
-  /** Call it at each turn. @returns milliseconds until the next one. Null: the cluster is not at rest. */
+  /**
+   * Must be called in each iteration.
+   * @returns the milliseconds until the next iteration, or null if the cluster is not idle.
+   */
   pauseMs(view: ClusterView, decision: ClusterDecision): number | null {
     const { state, nowMs } = view;
     const { timing } = state.spec;
@@ -363,7 +428,8 @@ export class LeaderRest {
       return null;
     }
     const longestMs = Math.max(...state.members.map(({ id }) => silentMs(view, id)));
-    // From half of that time on, silence shows in decisions.
+    // An unresponsive member affects decisions from half the heartbeat timeout on, so the loop must be awake
+    // by then.
     const untilQuietMs = timing.suspectMs / 2 - longestMs;
     const isSteady = decision.kind === "hold" && decision.reason === "steady" && decision.atMs === null;
     const isWhole = state.members.every(({ id }) => view.observations.get(id)?.isConnected === true);
@@ -381,7 +447,9 @@ export class LeaderRest {
     return Math.ceil(Math.min(pauseMsMax, untilQuietMs));
   }
 
-  /** Whether a status without news, or with other positions, can wait for a later turn. */
+  /**
+   * Checks whether a status that is unchanged, or has only new WAL positions, can wait for a later iteration.
+   */
   sleepsThrough(nowMs: number): boolean {
     return nowMs < this.#sleepsUntilMs;
   }

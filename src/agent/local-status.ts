@@ -1,4 +1,11 @@
-/** Looking at the local PostgreSQL: what the supervisor and SQL say becomes one `PostgresStatus`. */
+/**
+ * Checks the local PostgreSQL, and combines the supervisor's report with the result of an SQL probe into one
+ * `LocalStatus`.
+ *
+ * The two sources are read at different moments, and the server can be promoted, stopped or moved to a new
+ * timeline in between. Where a mix of old and new facts would mislead a failover, the supervisor is asked
+ * again.
+ */
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../base/ids.ts";
@@ -44,18 +51,30 @@ export interface LocalStatus {
   readonly settingsHash: string | null;
   readonly hasStandbySignal: boolean;
   readonly postmasterState: PostmasterState | null;
-  /** Names the server that runs; null: none does, or that is not known. */
+  /**
+   * Identifies the running server, and changes with each start. Null if no server runs, or if that is
+   * unknown.
+   */
   readonly instance: string | null;
   readonly disks: readonly DiskStatus[];
   readonly lease: MemberStatus["lease"];
   readonly stampMs: number | null;
-  /** Undefined: the supervisor is of a release that knows no rules for connections, or does not answer. */
+  /**
+   * The state of the access rules (`pg_hba.conf`). Undefined if the supervisor does not answer, or is of a
+   * release that has no access rules.
+   */
   readonly access?: SupervisorReport["access"];
-  /** As in `MemberView`. */
+  /**
+   * Whether the supervisor supports, in this order, the list of admitted members, the members' password, and
+   * other sites. See the same fields of `MemberView`.
+   */
   readonly takesMembers?: boolean;
   readonly takesPassword?: boolean;
   readonly takesSites?: boolean;
-  /** What else decisions need to know of its data. Absent: nothing. */
+  /**
+   * Further facts about the server and its data, which are copied into the member's status and view. Absent
+   * if there are none.
+   */
   readonly data?: Pick<
     MemberStatus,
     | "isRestored"
@@ -71,55 +90,88 @@ export interface LocalStatus {
     | "awaitsClone"
     | "besideClone"
   >;
-  /** As in `MemberView`. */
+  /** Facts from the supervisor that are copied into `MemberView`, which describes them. */
   readonly told?: Pick<
     MemberView,
     "tellsHeadway" | "hasRule" | "obstacle" | "confirmedWal" | "vanishedWal" | "dialled"
   >;
-  /** As in `SupervisorReport`. */
+  /** Why PostgreSQL fails to start. Absent if no such problem is known. */
   readonly startProblem?: string | undefined;
-  /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
+  /**
+   * The fatal error with which PostgreSQL exited by itself, for as long as it has not come up again. Absent
+   * if it has not exited, or logged no such error.
+   */
   readonly fatal?: string;
-  /** Null: not known. */
+  /** PostgreSQL's major version. Null if it is unknown. */
   readonly postgresMajor?: number | null;
-  /** As in `MemberView`. */
+  /** Whether this PostgreSQL version can synchronize logical slots to standbys. */
   readonly canCopySlots?: boolean;
-  /** Names the timeline that PostgreSQL is on. Absent or null: not known. */
+  /**
+   * A fingerprint that distinguishes PostgreSQL's current timeline from other timelines with the same number.
+   * Absent or null if it is unknown.
+   */
   readonly timelineMark?: string | null;
-  /** As in `SupervisorReport`. */
+  /** Set if a standby's WAL disk has no free space for another segment. */
   readonly lacksWalRoom?: true;
-  /** What the look itself showed of it; a test connection may show more. Absent: none. */
+  /**
+   * Why PostgreSQL refuses sessions, as far as this check showed. A test connection may show more. Absent if
+   * no refusal was seen.
+   */
   readonly refusal?: Refusal | undefined;
-  /** Of a standby that gives no session: where the segment begins that it replays. Absent: it is none, or that is not known. */
+  /**
+   * The start of the WAL segment that an unresponsive standby is replaying. Absent for any other server, or
+   * if the segment is unknown.
+   */
   readonly replayingLsn?: Lsn | undefined;
-  /** As in `WalReach`. Absent or null: not looked at, or not known. */
+  /**
+   * The start of the first WAL segment that this standby lacks for its replay. Absent or null if it was not
+   * requested, or is unknown.
+   */
   readonly walUntilLsn?: Lsn | null;
-  /** What the WAL asks of a standby whose replay is paused. Absent: not looked at, or not known. */
+  /**
+   * The limits, such as `max_connections`, that the WAL requires of a standby whose replay is paused. Absent
+   * if they were not requested, or are unknown.
+   */
   readonly neededLimits?: StandbyLimits | undefined;
 }
 
 export interface ReadOptions {
-  /** A glance may do for SQL's look. */
+  /** Whether the member is idle. A cheaper query may then replace the full SQL probe. */
   readonly isAtRest?: boolean;
-  /** Also how far a standby gets with the WAL that it has: it takes a look at many files. */
+  /**
+   * Whether to also find out how far a standby can replay with the WAL that it has. This is optional because
+   * it inspects many files.
+   */
   readonly wantsWal?: boolean;
-  /** Also `neededLimits`: it takes a program. */
+  /** Whether to also read `neededLimits`. This is optional because it runs a program. */
   readonly wantsLimits?: boolean;
-  /** Who streams from a primary that lets its member in nowhere. Absent: such a primary is unresponsive. */
+  /**
+   * Lists the standbys that report streaming from this member. It is used if the primary admits its member to
+   * no database. If absent, such a primary is reported as unresponsive.
+   */
   readonly witnesses?: Witnesses;
-  /** Absent: a standby that gives no session is starting, or unresponsive. */
+  /**
+   * Derives the status of a standby that admits no session from its files and processes. If absent, such a
+   * standby is reported as starting or unresponsive.
+   */
   readonly unopened?: UnopenedStandby;
-  /** Absent: the cause of a replay that stands still is not looked for. */
+  /** Detects a replay that makes no progress. If absent, the cause of a stuck replay is not searched for. */
   readonly standstill?: StandstillWatch;
-  /** Of the epoch in which this member is the primary, as it was recorded before this look began. Absent or null: it is none, or was not. */
+  /**
+   * The timeline history of the epoch in which this member is the primary, as it was recorded before this
+   * check started. Absent or null if this member is not the primary, or its promotion was not recorded yet.
+   */
   readonly lineage?: Lineage | null;
-  /** The epoch whose WAL standbys receive. */
+  /** The epoch whose WAL the standbys currently receive. */
   readonly epoch?: Epoch | undefined;
-  /** Also the `headway` of this work. */
+  /** The long work of PostgreSQL whose progress (`headway`) the supervisor should also report. */
   readonly watches?: WatchedWork | null;
 }
 
-/** What one look does not tell. */
+/**
+ * Supplies the facts about a primary that a single probe cannot show, because they come from comparing
+ * successive probes.
+ */
 export type WatchPrimary = (
   look: Extract<ProbedStatus, { kind: "primary" }>,
 ) => Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs" | "isEstablished">;
@@ -135,9 +187,11 @@ export const INITIAL_FENCING_STATE: FencingState = {
 };
 
 /**
- * Looks once. Never rejects: what cannot be seen is `unknown`, with the reason.
+ * Checks the local PostgreSQL once. Never rejects: if the supervisor does not answer, the status is
+ * `unknown`, with the reason.
  *
- * @param watch what is known of a primary beyond this look: since when its rule is in effect, and what stands still.
+ * @param watch adds what earlier checks have shown of a primary: since when its `synchronous_standby_names`
+ * is in effect, and which commits and standbys make no progress.
  */
 export async function readLocalStatus(
   local: LocalPostgres,
@@ -187,7 +241,7 @@ export async function readLocalStatus(
     instance: instanceOf(supervisor),
     disks: supervisor.disks ?? [],
     lease: supervisor.lease ?? null,
-    // The first: all that is seen came after it.
+    // The timestamp is that of the first report, so that everything in this status was observed after it.
     stampMs: first.stampMs ?? null,
     access: supervisor.access,
     takesMembers: supervisor.supervisor !== undefined,
@@ -226,7 +280,11 @@ export async function readLocalStatus(
   };
 }
 
-/** A primary's shutdown may have begun between the supervisor's look and SQL's. Without a word of it the leader takes the server for crashed. */
+/**
+ * Returns the progress of PostgreSQL's long work. The supervisor is asked again if a primary's shutdown may
+ * have started between its report and the SQL probe. Without a report of the shutdown, the leader would
+ * conclude that the server has crashed.
+ */
 async function headwayOf(
   local: LocalPostgres,
   { headway, tellsHeadway, hasStandbySignal }: SupervisorReport,
@@ -239,10 +297,13 @@ async function headwayOf(
 }
 
 /**
- * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin, and leaves nothing
- * to read if all that was flushed is replayed. A supervisor before 0.5.0 reads only the last whole record of a stream that ended with a page.
+ * Determines where the server's WAL ends.
  *
- * @returns why not, if the supervisor does not answer and the position is in doubt.
+ * A pledged standby's position is read from its WAL files, whether it admits sessions or not. SQL only
+ * supplies the position from which to read, and no reading is needed if all flushed WAL is replayed. A
+ * supervisor before 0.5.0 can only find the last complete record of a stream that ended at a page boundary.
+ *
+ * @returns an error message, if the supervisor does not answer and the position may be inside a record.
  */
 async function readEnd(
   local: LocalPostgres,
@@ -270,22 +331,29 @@ async function readEnd(
 }
 
 /**
- * A standby can reach a timeline, or its first record, after the supervisor has looked. Until it is configured for that epoch, its data would
- * count as another history without the mark.
+ * Checks whether the supervisor must be asked again for the fingerprint of a standby's timeline. The standby
+ * can reach a timeline, or that timeline's first record, after the supervisor's report. Until the standby is
+ * configured for that epoch, its data would be taken for another history without the fingerprint.
  */
 function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport, epoch = EPOCH_ZERO): boolean {
-  // The first timeline has no mark.
+  // The first timeline has no fingerprint.
   if (postgres.kind !== "standby" || postgres.timeline === FIRST_TIMELINE) return false;
   if (markOf(postgres.timeline, supervisor) !== null) return false;
   return supervisor.promises.walEpoch < epoch || (supervisor.ancestorsOf ?? 0) < postgres.timeline;
 }
 
-/** The supervisor may tell of another timeline than SQL does, where one has just come. */
+/**
+ * Returns the fingerprint of `timeline`, or null if the report lacks it. Just after a change of timeline, the
+ * supervisor's report may be about another timeline than the one that SQL shows.
+ */
 function markOf(timeline: TimelineId, { ancestorsOf, timelineMark }: SupervisorReport): string | null {
   return ancestorsOf === timeline ? (timelineMark ?? null) : null;
 }
 
-/** Null: it does not serve, or does not say so. */
+/**
+ * Reads the status by SQL alone, for when the supervisor does not answer. Returns null unless SQL shows a
+ * running primary or standby.
+ */
 async function readBySql(
   local: LocalPostgres,
   watch: WatchPrimary,
@@ -309,13 +377,20 @@ async function neededLimits(local: LocalPostgres): Promise<StandbyLimits | undef
     : undefined;
 }
 
-/** PostgreSQL pauses its replay at the record that raises a limit above its own. Only a start gives it more. */
+/**
+ * Checks whether the standby runs with a lower limit, such as `max_connections`, than its WAL requires.
+ * PostgreSQL pauses replay at the record that raises a limit above the server's value, and only a restart can
+ * raise that value.
+ */
 export function lacksLimits({ neededLimits }: LocalStatus, own: ServerLimits | undefined): boolean {
   if (neededLimits === undefined || own === undefined) return false;
   return STANDBY_LIMITS.some((name) => own[name].running < neededLimits[name]);
 }
 
-/** Ids of processes are used again: with the moment of its start it names one server. */
+/**
+ * Returns an id of the running server. Process ids are reused, so the id includes the postmaster's start
+ * time.
+ */
 function instanceOf({ postmaster }: SupervisorReport): string | null {
   if (postmaster === null) return null;
   return `${postmaster.pid}-${postmaster.startTicks ?? postmaster.startedAtMs}`;
@@ -333,13 +408,13 @@ async function askSupervisor(
   }
 }
 
-/** What PostgreSQL is, and what the supervisor said that belongs to it. */
+/** PostgreSQL's status, together with the supervisor's report that is consistent with it. */
 interface Seen {
   readonly postgres: PostgresStatus;
   readonly supervisor: SupervisorReport;
   readonly refusal?: Refusal | undefined;
   readonly replayingLsn?: Lsn | undefined;
-  /** The position is that of the files already. */
+  /** Set if the standby's position was already read from its WAL files. */
   readonly isByFiles?: true;
 }
 
@@ -349,7 +424,7 @@ async function readPostgres(
   watch: WatchPrimary,
   options: ReadOptions,
 ): Promise<Seen> {
-  // Half of a rewound or cloned directory says nothing yet.
+  // A data directory that is partly rewound or cloned has no meaningful status yet.
   const { work } = supervisor;
   const isBeingBuilt = work !== null && (work.kind === "rewind" || work.kind === "clone");
   if (isBeingBuilt && supervisor.dataDirectory.kind !== "absent") {
@@ -359,7 +434,8 @@ async function readPostgres(
     return { postgres: withoutPostmaster(supervisor.dataDirectory), supervisor };
   if (isPrimaryStopping(supervisor))
     return { postgres: { kind: "starting", detail: "the database system is shutting down" }, supervisor };
-  // One that the kernel shows as stopped is not waited for: that it does not answer is known.
+  // If the kernel shows the postmaster as stopped, it is known not to answer, so the probe waits only
+  // briefly.
   const isFrozen = supervisor.postmaster.state === "stopped";
   const [deadlineMs, instance] = [isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS, instanceOf(supervisor)];
   const isStandby = supervisor.hasStandbySignal === true;
@@ -378,18 +454,22 @@ async function readPostgres(
   }
   if (isStandby) return { ...(await readUnopened(asked, local, supervisor, watch, options)), refusal };
   const { lostSocket } = supervisor.postmaster;
-  // Without its socket it only seems to start. A primary that starts would count as crashed.
+  // A primary that has lost its Unix socket only seems to be starting. It is reported as unresponsive,
+  // because a starting primary would be taken for crashed.
   if (asked.kind === "starting" && lostSocket === undefined) return { postgres: asked, supervisor };
   const detail = (asked.kind === "starting" ? lostSocket?.why : undefined) ?? asked.detail;
   return { postgres: { kind: "unresponsive", detail }, supervisor, refusal };
 }
 
-/** A login would only be refused, and slowly. A switchover waits for such a look. */
+/**
+ * Checks whether the supervisor is shutting a primary down cleanly. No SQL probe is made then: the login
+ * would only be refused, and slowly, while a switchover waits for this check.
+ */
 function isPrimaryStopping({ headway, hasStandbySignal, postmaster }: SupervisorReport): boolean {
   return headway?.hasSentAll !== undefined && hasStandbySignal === false && postmaster?.state === "running";
 }
 
-/** A server with a standby's signal that gives its member no session. */
+/** Reads the status of a server that has `standby.signal` and admits no session of its member. */
 async function readUnopened(
   asked: Exclude<ProbedStatus, ProbedServer>,
   local: LocalPostgres,
@@ -401,13 +481,14 @@ async function readUnopened(
   const isFrozen = supervisor.postmaster?.state === "stopped";
   const ask = async (endFrom?: Lsn) => {
     const report = await askSupervisor(local, endFrom === undefined ? STARTING : { ...STARTING, endFrom });
-    // What is said of a later server, or of a promoted one, does not belong to the first look.
+    // A report about a restarted or promoted server must not be combined with the first report.
     const isSame = typeof report !== "string" && instanceOf(report) === instanceOf(supervisor);
     return isSame && report.hasStandbySignal === true ? report : null;
   };
   const again = asked.kind === "unresponsive" && isFrozen ? null : await ask();
   const standby = again === null || isFrozen ? null : ((await unopened?.read(again, ask)) ?? null);
-  // Logins that are refused to the member alone say nothing of applications.
+  // If only the member's logins are refused, applications may still get in, so the standby is not reported as
+  // closed.
   const isShut = asked.kind !== "closed" || asked.outside === null || keepsAllOut(asked.refusal);
   if (standby !== null) {
     const mute = asked.kind === "unresponsive" ? ({ isMute: true } as const) : {};
@@ -422,7 +503,7 @@ async function readUnopened(
   return { postgres: { kind: "starting", detail, ...recoveryOf(again), ...stall }, supervisor };
 }
 
-/** Adds what only the supervisor knows. */
+/** Completes the result of an SQL probe with the facts that only the supervisor knows. */
 async function complete(
   look: ProbedServer,
   local: LocalPostgres,
@@ -437,7 +518,8 @@ async function complete(
   if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
     return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
   if (look.kind !== "primary") return { postgres: look, supervisor };
-  // Once the promotion is recorded, a server that answers as a primary is one, whatever has become of its history file.
+  // Once the promotion is recorded in the cluster state, a server that answers as a primary is one, even if
+  // its timeline history file has vanished.
   const recorded = lineage?.timeline === look.timeline ? lineage : null;
   const later = recorded === null ? await afterPromotion(look.timeline, supervisor, local) : supervisor;
   if (later === null)
@@ -454,7 +536,9 @@ async function complete(
 
 const STARTING = { kind: "look", isStarting: true } as const;
 
-/** What a standby that takes no connections has to replay first; empty where that is not known. */
+/**
+ * Returns what a standby must replay before it accepts connections. The result is empty if that is unknown.
+ */
 function recoveryOf(report: SupervisorReport | null): { readonly recovery?: Recovery } {
   if (report?.dataDirectory.kind !== "present") return {};
   const { consistentAt, timeline } = report.dataDirectory;
@@ -466,11 +550,15 @@ function recoveryOf(report: SupervisorReport | null): { readonly recovery?: Reco
 }
 
 /**
- * The supervisor may have looked before a promotion that SQL then showed as done. What it said is of the time before: a history
- * that would be recorded for good, and promises by which this primary was never appointed. By now all of it is there, so it is
- * asked again.
+ * Returns a report of the supervisor from after the promotion to `timeline`. The first report may be older:
+ * 1. The supervisor reports while the server is still a standby.
+ * 2. The promotion completes.
+ * 3. SQL shows a primary.
  *
- * @returns null where the new history is still not there.
+ * Without asking again, the old timeline history would be recorded permanently, and the old fencing state
+ * would show a primary that was never appointed.
+ *
+ * @returns null if the supervisor does not answer, or still lacks the new timeline's history.
  */
 async function afterPromotion(
   timeline: TimelineId,
@@ -502,13 +590,20 @@ function withoutPostmaster(directory: DataDirectory): PostgresStatus {
   }
 }
 
-/** Below feature level 7 a member may not know `whyShut`, and would send readers to any standby that streams. */
+/**
+ * Returns the status in a form that all members interpret correctly. Below feature level 7 a member may not
+ * know `whyShut`, and would send readers to any standby that streams. So a streaming standby that admits no
+ * session is reported as starting.
+ */
 export function asAllUnderstand(postgres: PostgresStatus, { featureLevel }: ClusterState): PostgresStatus {
   if (featureLevel >= 7 || postgres.kind !== "standby" || postgres.walReceiver === null) return postgres;
   return postgres.whyShut === undefined ? postgres : { kind: "starting", detail: postgres.whyShut };
 }
 
-/** Which rules for connections this member has; null where guacamole's defaults are all that is wanted, and there. */
+/**
+ * Returns the state of this member's access rules (`pg_hba.conf`). Null if the spec has no rules and
+ * guacamole's defaults are in effect, and for a witness or a server in an unknown state.
+ */
 export function accessStatus(state: ClusterState, status: LocalStatus): AccessStatus | null {
   const { kind } = status.postgres;
   if (kind === "unknown" || kind === "witness") return null;
@@ -524,7 +619,7 @@ const OLD_SUPERVISOR: AccessStatus = {
     "the supervisor runs an older release without rules for connections: end that process, and the member starts a new one",
 };
 
-/** What is known of a PostgreSQL that nobody looked at. */
+/** The default fields of a status for which the supervisor has supplied no report. */
 export const NOTHING_SEEN: Omit<LocalStatus, "postgres"> = {
   promises: INITIAL_FENCING_STATE,
   work: null,

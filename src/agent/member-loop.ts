@@ -1,8 +1,12 @@
 /**
- * The member's loop: look at the local PostgreSQL, tell the cluster, decide, act; and again when something happened.
+ * The member's loop. Each iteration checks the local PostgreSQL, decides on a plan with `decideMember`,
+ * publishes the member's status, and starts the plan. An event or a timer starts the next iteration.
  *
- * It never waits inside a turn for something to come true. Long work (a clone) runs beside the loop, and only a pledge or an
- * immediate stop may overtake it.
+ * An iteration never waits for a condition to come true. A plan runs in the background, so the member keeps
+ * reporting during long work such as a clone. Only one plan runs at a time, unless a more urgent one, such as
+ * a pledge, may overtake it (`mayOvertake`).
+ *
+ * A failed plan is not resumed. The next check observes the result, and the decision is made again.
  */
 
 import { messageOf } from "../base/message-of.ts";
@@ -66,29 +70,35 @@ import { UnopenedStandby } from "./status/unopened-standby.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
 import { untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
 
-/** Fields of the member's status. One that is null or undefined is left out. */
+/**
+ * The fields that one source contributes to the member's status. A field that is null or undefined is
+ * omitted.
+ */
 export type Reports = { readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined };
 
 export interface MemberLoopOptions extends Omit<OwnMember, "status" | "newId"> {
   readonly bootId: string;
-  /** As in `MemberStatus`. */
+  /** A number that increases with each start of the member's process. */
   readonly life: number;
-  /** As in `MemberStatus`. */
+  /** When this host first ran a release with the current feature level. See `MemberStatus`. */
   readonly upgradedAtMs?: number;
   readonly version: string;
-  /** As in `MemberStatus`. */
+  /** The version and commit of the binary. */
   readonly release?: string;
-  /** What this member decides for the cluster while it leads. */
+  /** Returns the last decision of this member's leader loop, or null if this member is not the leader. */
   readonly leading: () => MemberStatus["leading"];
-  /** Null: a witness. */
+  /** The local PostgreSQL. Null on a witness. */
   readonly local: LocalPostgres | null;
-  /** Null: the host's owner has none. */
+  /** The hook programs of this host. Null if none are configured. */
   readonly hooks: HooksPort | null;
-  /** The parts of the status that others find out. */
+  /** Returns the parts of the member's status that come from other loops and components. */
   readonly reports: () => readonly Reports[];
 }
 
-/** A primary that removes WAL faster than a standby gets it from the archive has to be cloned. */
+/**
+ * After this many fetches from the archive without streaming, the archive is considered of no help. If the
+ * primary removes WAL faster than a standby can fetch it, the standby has to be cloned.
+ */
 const FETCHES_MAX = 3;
 
 interface Running {
@@ -109,7 +119,10 @@ export class MemberLoop {
   readonly streaming = new StreamingMonitor();
   readonly #checks: HealthChecks | null;
   readonly #silence = new SilenceWatch();
-  /** As the supervisor last reported it: it never goes back, and so holds while it does not answer. */
+  /**
+   * The fencing state that the supervisor reported last. Its epochs never decrease, so it remains valid while
+   * the supervisor does not answer.
+   */
   #fencingState: FencingState = INITIAL_FENCING_STATE;
   readonly #cutOff = new CutOffWatch();
   readonly #voterPorts: VoterPorts;
@@ -126,16 +139,22 @@ export class MemberLoop {
   readonly #copies: CopyWatch;
   readonly #standstill: StandstillWatch;
   #isOutOfSpace = false;
-  /** How often WAL was fetched from the archive since this member streamed last. */
+  /** How often WAL was fetched from the archive since this standby last streamed. */
   #fetches = 0;
-  /** PostgreSQL may not have read the settings that are on disk: a member before us, or a plan that failed, left it so. */
+  /**
+   * Whether PostgreSQL may not have read the settings that are on disk. An earlier member process or a failed
+   * plan may have written them without a reload.
+   */
   #isReloadOwed = true;
   #reign: ReignSeen = NO_REIGN_SEEN;
-  /** What was known of the cohort when each plan that is under way was decided, oldest first. */
+  /**
+   * For each running plan, oldest first, the version of the synchronous standbys that was the newest when the
+   * plan was decided.
+   */
   readonly #decidedOn = new Set<{ readonly cohort: CohortName | null }>();
-  /** Resolves with the next plan. */
+  /** Resolves with the plan that the next iteration decides on. Null while nothing waits for that plan. */
   #deciding: PromiseWithResolvers<Plan> | null = null;
-  /** How many plans are through, well or badly. */
+  /** How many plans have finished, successfully or not. */
   #performed = 0;
   #failure: string | null = null;
   #awaited: { readonly reason: string; readonly pace: Pace; readonly sinceMs: number } = {
@@ -143,7 +162,7 @@ export class MemberLoop {
     pace: "calm",
     sinceMs: 0,
   };
-  /** What the running plan is at. */
+  /** The kind of the action that the running plan is carrying out. */
   #acting: Action["kind"] | null = null;
   #reason = "";
   #specInForce: SpecInForce | null = null;
@@ -151,7 +170,10 @@ export class MemberLoop {
   readonly #start = new StartWatch();
   #status: MemberStatus | null = null;
   #turnedAtMs: number | null = null;
-  /** Null: a plan or an event has changed PostgreSQL since. */
+  /**
+   * The view on which the last decision was based. Null if a plan or an event of the supervisor may have
+   * changed PostgreSQL since.
+   */
   #lastView: MemberView | null = null;
   #seen: { readonly state: ClusterState; readonly contacts: string; readonly news: string } | null = null;
   readonly #pause = new PauseWatch();
@@ -181,22 +203,28 @@ export class MemberLoop {
     return this.#status;
   }
 
-  /** When the last turn ended, by the monotonic clock; null before the first. */
+  /** When the last iteration finished, by the monotonic clock. Null before the first iteration. */
   get turnedAtMs(): number | null {
     return this.#turnedAtMs;
   }
 
-  /** The leader gives this member a lease: its own stamp comes back, confirmed. The supervisor holds PostgreSQL to it. */
+  /**
+   * Passes a lease that the leader has granted on to the supervisor, which enforces it. The grant contains
+   * this member's own timestamp, which the leader has confirmed.
+   */
   async takeLease({ epoch, stampMs, durationMs }: LeaseGrant): Promise<void> {
     const { local, log } = this.#options;
     if (local === null) return;
     const response = await local.supervisor.request({ kind: "extend-lease", epoch, stampMs, durationMs });
     if (!response.ok) log.warn("member.lease-refused", { epoch, code: response.code, why: response.message });
-    // A promotion may be waiting for it.
+    // A promotion may be waiting for this lease.
     if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
   }
 
-  /** Something has happened, such as news for the status from another loop. */
+  /**
+   * Ends the idle state and starts an iteration, for example because another loop has an update for the
+   * status.
+   */
   wake(): void {
     this.#rest.stir(this.#options.clock.nowMs());
     this.#loop.wake();
@@ -228,7 +256,10 @@ export class MemberLoop {
     await this.#loop.stop();
   }
 
-  /** Heartbeats and WAL positions are no news: a new state is, another leader, a connection, a primary that changed. */
+  /**
+   * Wakes the loop if a change in consensus matters: a new cluster state, another leader, a connection that
+   * opened or closed, or a change in the primary's status. Heartbeats and WAL positions do not wake it.
+   */
   #onConsensus(): void {
     const { consensus, selfId, clock } = this.#options;
     const { state } = consensus;
@@ -245,7 +276,11 @@ export class MemberLoop {
     else this.#loop.wake();
   }
 
-  /** A standby's step in a failover does not wait for another look. A look is always older than its plan, so no promise rests on its age. */
+  /**
+   * Starts a standby's step of a failover from the last view, without waiting for another check. That is safe
+   * because a check is always older than its plan, so no guarantee depends on the age of the check.
+   * @returns whether a plan was started.
+   */
   #actOnLastLook(): boolean {
     const { local, clock } = this.#options;
     if (local === null || this.#lastView?.postgres.kind !== "standby" || this.#running !== null) return false;
@@ -256,7 +291,7 @@ export class MemberLoop {
     return this.#running !== null;
   }
 
-  /** The part of a view that needs no look. */
+  /** Returns the part of a `MemberView` that comes from consensus, and needs no check of PostgreSQL. */
   #seeCluster(nowMs: number) {
     const { state, observations } = this.#options.consensus;
     this.#reign = seeReign(this.#reign, reignFollowedBy(state), nowMs);
@@ -270,7 +305,10 @@ export class MemberLoop {
     return state.reign === null ? null : (observations.get(state.reign.primaryId) ?? null);
   }
 
-  /** From where on the primary has WAL. Null: that is not known. */
+  /**
+   * Returns the position of the oldest WAL that the primary still has, with its epoch. In a standby cluster,
+   * the member that feeds this one takes the primary's role. Null if the position is unknown.
+   */
   #primaryWal(): Omit<WalReach, "untilLsn"> | null {
     const { consensus, selfId } = this.#options;
     const { state, observations } = consensus;
@@ -280,7 +318,10 @@ export class MemberLoop {
     return { primaryFromLsn: status.postgres.walFromLsn, epoch: status.promises.walEpoch };
   }
 
-  /** @returns milliseconds until the next look at the latest. */
+  /**
+   * Runs one iteration: check, decide, publish, act.
+   * @returns the longest delay before the next iteration, in milliseconds.
+   */
   async #turn(): Promise<number> {
     const { local, selfId, consensus } = this.#options;
     const performed = this.#performed;
@@ -314,7 +355,8 @@ export class MemberLoop {
       this.#publish(status, wait("witness"), cohortKnown);
       return Infinity;
     }
-    // Half of it may have been seen before a plan was through: it would be begun again, and a clone replaced by another.
+    // A plan has finished during the check, so part of the status may predate its effect, and the check is
+    // repeated. Otherwise the same plan would start again, and a finished clone would be replaced by another.
     if (performed !== this.#performed) return 0;
     const isStopping = this.#running?.plan.actions.some(endsServer) === true;
     this.#down.noteLook(postgres, consensus.state.reign?.primaryId === selfId, isStopping, beganAtMs);
@@ -390,14 +432,19 @@ export class MemberLoop {
     return delayMs;
   }
 
-  /** The part of a view by which a primary finds that it is cut off. */
+  /**
+   * Returns the part of a `MemberView` from which a primary detects that it is cut off by a network
+   * partition.
+   */
   #seeIsolation(postgres: LocalStatus["postgres"], nowMs: number) {
     const { consensus, selfId } = this.#options;
     const [{ leaderId, voterIds }, state] = [consensus.raft, consensus.state];
     const silence = this.#cutOff.look(leaderId !== null, postgres, nowMs);
     if (postgres.kind !== "primary" || leaderId !== null) return silence;
     const voters = state.members.filter(({ id }) => id !== selfId && voterIds.includes(id));
-    // Programs that end close their connections in order. After a reset, or beside a silent stream, a refusal may come from a firewall.
+    // Only the ports of voters that have closed their connection in an orderly way are probed, since a
+    // program that exits does so. After a reset, or while a member's WAL stream remains, a refused connection
+    // may come from a firewall.
     const ended = voters.filter(({ id }) => consensus.observations.get(id)?.hasHungUp === true);
     const names = new Set(state.members.map(({ id }) => standbyNameOf(state, id)));
     const hasStreams = [...postgres.standbys, ...this.#watch.gone].some(({ name }) => names.has(name));
@@ -405,14 +452,21 @@ export class MemberLoop {
     return { ...silence, otherVoters: this.#voterPorts.seen(voters, nowMs) };
   }
 
-  /** A switchover goes on once the primary shuts down and its streams have ended. That is long before its last process is gone. */
+  /**
+   * Checks whether a switchover is about to close the WAL streams, so that the member should check rapidly.
+   * The switchover continues once the primary is shutting down and its streams have closed, which is long
+   * before its last process exits.
+   */
   #isStreamEnding(postgres: LocalStatus["postgres"]): boolean {
     const { reign, switchover } = this.#options.consensus.state;
     if (switchover === null || reign?.fence !== null) return false;
-    // The look after the checkpoint decides on the stop.
+    // The check that follows the checkpoint decides whether to stop the primary, so the stop may start at any
+    // moment.
     if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
-    // Its supervisor says so only once all senders have ended, that of a dead standby too. And an older leader does not read it.
+    // The standby must report the end of its stream itself. The primary's supervisor reports it only once all
+    // WAL senders have exited, including that of a dead standby, and a leader of an older release does not
+    // read that report.
     return isStreaming && this.#primary()?.status.postgres.kind !== "primary";
   }
 
@@ -421,7 +475,8 @@ export class MemberLoop {
       await perform({ kind: "reload" }, local);
       this.#isReloadOwed = false;
     } catch (error) {
-      // It ended just now, or the supervisor is being restarted: the next turn sees, and still owes it.
+      // PostgreSQL has just exited, or the supervisor is being restarted. The reload remains pending for a
+      // later iteration.
       this.#options.log.warn("member.reload-failed", { error: String(error) });
     }
   }
@@ -436,7 +491,10 @@ export class MemberLoop {
     };
   }
 
-  /** Of which cohort the next look tells: a plan that was decided on an older one may still bring that one into effect. */
+  /**
+   * Returns the version of the synchronous standbys that the next status is about. While plans run, that is
+   * the version known to the oldest plan, because that plan may still put its version into effect.
+   */
   #cohortKnown(): CohortName | null {
     const [oldest] = this.#decidedOn;
     return oldest === undefined ? this.#newestCohort() : oldest.cohort;
@@ -447,7 +505,10 @@ export class MemberLoop {
     return reign === null ? null : newestCohort(reign);
   }
 
-  /** The plan follows from the present spec: if it changes no settings, that spec is in force. */
+  /**
+   * Records the current spec as in effect if the plan changes no settings, since the plan was derived from
+   * that spec.
+   */
   #noteSpec({ postgres }: LocalStatus, { actions }: Plan): void {
     const isRunning = postgres.kind === "primary" || postgres.kind === "standby";
     if (!isRunning && postgres.kind !== "witness") return;
@@ -542,14 +603,18 @@ export class MemberLoop {
     this.#reason = reason;
   }
 
-  /** This member reigns, or is about to, and only under a lease. */
+  /** Checks whether this member is the appointed primary of an unfenced epoch, and needs a lease to run. */
   #isLeased(): boolean {
     const { state } = this.#options.consensus;
     const { reign } = state;
     return reign?.primaryId === this.#options.selfId && reign.fence === null && needsLease(state);
   }
 
-  /** Begins the plan unless something else runs. @returns milliseconds until the next look. */
+  /**
+   * Starts the plan in the background, unless a plan that it may not overtake is running, or its retry is
+   * delayed.
+   * @returns the milliseconds until the next check.
+   */
   #carryOut(plan: Plan, local: LocalPostgres): number {
     const paceMs = this.#paceMs(plan);
     if (plan.actions.length === 0) return paceMs;
@@ -567,7 +632,10 @@ export class MemberLoop {
     return BUSY_MS;
   }
 
-  /** Milliseconds until the next look. */
+  /**
+   * Returns the milliseconds until the next check, from the plan's pace and from how long the plan has had
+   * its reason.
+   */
   #paceMs({ reason, pace }: Plan): number {
     const nowMs = this.#options.clock.nowMs();
     const isNew = reason !== this.#awaited.reason || pace !== this.#awaited.pace;
@@ -575,7 +643,10 @@ export class MemberLoop {
     return expectingMs(pace, nowMs - this.#awaited.sinceMs);
   }
 
-  /** Whether another look, at the present state, gives the same plan, and nothing has overtaken the plan. */
+  /**
+   * Waits for the next iteration. Returns whether that iteration, with a fresh check and the current state,
+   * decides on the same actions, and no other plan has overtaken this one.
+   */
   async #isDecidedAgain(plan: Plan, key: string): Promise<boolean> {
     this.#deciding ??= Promise.withResolvers();
     this.#loop.wake();
@@ -593,14 +664,15 @@ export class MemberLoop {
     const performStep = performerOf(plan.actions, local, log);
     try {
       for (const action of plan.actions) {
-        // What came before it may have taken minutes, and the stop may no longer be wanted.
+        // The earlier actions may have taken minutes, so the server is stopped only if a fresh decision still
+        // asks for that.
         if (current !== null && endsServer(action) && !(await this.#isDecidedAgain(plan, key))) break;
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
         if (endsServer(action)) this.#down.noteStop(clock.nowMs());
         const step = () => this.#copies.perform(action, () => performStep(action));
         await this.#backupClone.perform(action, local, step);
-        // Other data: what the old could not do says nothing of it.
+        // After a clone, the failures of the old data are no evidence about the new data.
         if (action.kind === "clone") {
           this.#failedStarts.forget();
           this.#fetches = 0;
@@ -617,7 +689,7 @@ export class MemberLoop {
         durationMs: Math.round(clock.nowMs() - startedAtMs),
       });
     } catch (error) {
-      // Not fatal: the next look sees the result, and decides anew.
+      // A failed action is not fatal: the next iteration observes the result and decides again.
       failure = messageOf(error);
       this.#failure = failure;
       this.#isReloadOwed = true;

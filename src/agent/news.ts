@@ -1,15 +1,24 @@
-/** What of the other members may change a member's mind, as a text to compare. Heartbeats and WAL positions are no news. */
+/**
+ * Summarizes what can change a member's decision about the other members, as strings that are compared to
+ * detect a change. Heartbeats and WAL positions are omitted on purpose.
+ */
 import type { MemberId } from "../base/ids.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Observation } from "../cluster/observation.ts";
 
-/** Who leads, and who is connected: where that changes, streams may have ended too. */
+/**
+ * Returns a summary of which member leads and which members are connected. When either changes, WAL streams
+ * may have closed too.
+ */
 export function contactsOf({ raft, observations }: Consensus): string {
   const connected = [...observations].filter(([, { isConnected }]) => isConnected).map(([id]) => id);
   return `${raft.leaderId} ${connected.sort().join(",")}`;
 }
 
-/** How another member is as primary. */
+/**
+ * Returns a summary of the primary's status. It is empty if no status is known, or if this member is the
+ * primary.
+ */
 export function newsOf(primary: Observation | null, selfId: MemberId): string {
   if (primary === null || primary.status.memberId === selfId) return "";
   const { postgres, promises } = primary.status;

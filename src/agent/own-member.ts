@@ -1,4 +1,7 @@
-/** The member that this process is: what each of its loops is given, and how they look at the cluster and write to its log. */
+/**
+ * The member that this process runs: the dependencies that each of its loops receives, and functions with
+ * which loops read the cluster state and propose commands.
+ */
 import type { Clock } from "../base/clock.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -11,7 +14,7 @@ import type { ClusterSnapshot } from "../decision/cluster-snapshot.ts";
 export interface OwnMember {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
-  /** As of its last look. Null: it has not looked yet. */
+  /** Returns the status from this member's last check. Null before the first check. */
   readonly status: () => MemberStatus | null;
   readonly newId: () => string;
   readonly clock: Clock;
@@ -20,30 +23,36 @@ export interface OwnMember {
 
 export type Proposer = Pick<OwnMember, "selfId" | "consensus" | "newId" | "clock">;
 
-/** The cluster as this member sees it now. */
+/** Returns the cluster as this member sees it now. */
 export function snapshotOf({ selfId, consensus, status, clock }: OwnMember): ClusterSnapshot {
   const { state, raft, appliedIndex, observations } = consensus;
   const [nowMs, nowWallMs] = [clock.nowMs(), clock.wallMs()];
   return { selfId, selfStatus: status(), state, raft, appliedIndex, observations, nowMs, nowWallMs };
 }
 
-/** It leads, and may decide. */
+/**
+ * Checks whether this member is the Raft leader, and has applied an entry of its own term, so that it may
+ * make decisions.
+ */
 export function leads({ consensus: { raft } }: Pick<OwnMember, "consensus">): boolean {
   return raft.role === "leader" && raft.isReady;
 }
 
-/** It is the appointed primary, and not fenced. */
+/** Checks whether this member is the appointed primary, and its epoch is not fenced. */
 export function reigns({ selfId, consensus }: OwnMember): boolean {
   const { reign } = consensus.state;
   return reign?.primaryId === selfId && reign.fence === null;
 }
 
-/** It reigns, and its PostgreSQL takes writes. */
+/**
+ * Checks whether this member is the unfenced primary, and its PostgreSQL was out of recovery at the last
+ * check.
+ */
 export function servesWrites(self: OwnMember): boolean {
   return reigns(self) && self.status()?.postgres.kind === "primary";
 }
 
-/** Tries once to have a change agreed. */
+/** Proposes a change to the Raft log once, without a retry. */
 export function propose(
   { selfId, consensus, newId, clock }: Proposer,
   change: Change,

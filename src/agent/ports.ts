@@ -1,4 +1,7 @@
-/** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
+/**
+ * The interfaces through which the loops reach the supervisor, PostgreSQL and the host. `main` supplies the
+ * real implementations, and the simulator supplies models.
+ */
 
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
@@ -26,106 +29,171 @@ import type { Askable } from "../supervisor/socket/ask.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 import type { Drain } from "./pooler/drain-poolers.ts";
 
-/** The small process beside PostgreSQL. */
+/** The connection to the supervisor, the process that runs the local PostgreSQL. */
 export interface SupervisorPort extends Askable {
   onEvent(listener: (event: SupervisorEvent) => void): () => void;
-  /** What the supervisor said of its disks in place of the last look, which waited for one of them. Empty or absent: it did not. */
+  /**
+   * The state of the disks that the supervisor sent instead of its last report, because that report was
+   * blocked on a disk. Empty or absent if the report was not blocked.
+   */
   readonly stalledDisks?: readonly DiskStatus[];
 }
 
 /** The SQL connection to the local PostgreSQL. */
 export interface ProbePort {
   /**
-   * @param instance names the server that runs. Absent: not known.
-   * @param isAtRest what no sign shows to have changed need not be read again.
+   * Probes the server's role, position and replication state.
+   * @param instance identifies the running server, and is absent if that is unknown.
+   * @param isAtRest whether the member is idle. Facts need then not be read again unless a change indicator
+   * shows that they have changed.
    */
   look(deadlineMs: number, instance?: string | null, isAtRest?: boolean): Promise<ProbedStatus>;
-  /** Of the last look, if that was at rest. Absent or null: there are none, so everything is in doubt. */
+  /**
+   * The change indicators from the last probe, if that was made while idle. If absent or null, anything may
+   * have changed.
+   */
   readonly signs?: Signs | null;
+  /** Creates the roles for replication and rewinds on the primary. */
   provision(deadlineMs: number): Promise<void>;
-  /** @param moreMs asked at each deadline for how much longer it may take. */
+  /**
+   * Runs `CHECKPOINT`.
+   * @param moreMs is called whenever the deadline passes, and returns how much longer the checkpoint may
+   * take.
+   */
   checkpoint(deadlineMs: number, isBeforeStop?: boolean, moreMs?: () => Promise<number>): Promise<void>;
-  /** Has a primary begin a new WAL segment. */
+  /** Makes a primary switch to a new WAL segment. */
   switchWal(deadlineMs: number): Promise<void>;
-  /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
+  /**
+   * Removes whatever blocks a standby's replay, if anything does. `onEnded` is called with each terminated
+   * session, and with null if a paused replay was resumed.
+   */
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /**
-   * Ends the sessions of clients that use a primary which has become read-only.
+   * Terminates the client sessions on a primary that has become read-only.
    *
-   * @param waiting what happens to those whose commits wait for a standby.
-   * @returns the process ids of the sessions that it has spared for that.
+   * @param waiting whether sessions whose commits wait for a standby are spared or terminated.
+   * @returns the process ids of the spared sessions.
    */
   endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
-  /** Ends these WAL senders. Absent: they end by themselves. */
+  /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */
   endSessionsOf?(whom: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
-  /** Opens a new connection and, on a primary that writes nothing else, writes a little WAL. Never rejects. */
+  /**
+   * Opens a test connection and, on a primary that writes nothing else, writes a little WAL. Never rejects.
+   */
   check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult>;
 }
 
-/** The catalogs of roles and databases of the local PostgreSQL, while it is primary. Each rejects where it cannot be asked. */
+/**
+ * Reads and changes the catalogs of roles and databases on the local PostgreSQL, while it is the primary.
+ * Each method rejects if the server cannot be queried.
+ */
 export interface CatalogPort {
+  /** Reads a cheap fingerprint of the catalogs, which stays equal as long as nothing has changed. */
   glance(): Promise<CatalogGlance>;
-  /** @param inside databases in which to look, each with what has to be known. */
+  /**
+   * Reads the catalogs.
+   * @param inside the databases whose contents are read too, each with what must be read from it.
+   */
   read(inside: ReadonlyMap<string, InsideQuestion>): Promise<ObservedCatalog>;
-  /** In this order; for each why it failed, or null. */
+  /** Runs the statements in order. Returns for each statement why it failed, or null if it succeeded. */
   run(
     statements: readonly CatalogStatement[],
     noteLeft: NoteLeftSlot,
   ): Promise<readonly (CatalogFailure | null)[]>;
-  /** What logical replication does now; subscriptions only of databases that declare some. */
+  /**
+   * Reports the current state of logical replication. Subscriptions are read only from databases that declare
+   * some.
+   */
   replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport>;
-  /** Null: there is no such database. */
+  /**
+   * Reads the facts that show what these changes of a database's publications would do. Null if the database
+   * does not exist.
+   */
   publicationFacts(database: string, changes: PublicationChanges): Promise<PublicationFacts | null>;
-  /** Pauses all subscriptions, once for the restore that began this epoch. @returns those that are still paused. */
+  /**
+   * Pauses all subscriptions, but only once for each `pause`, which belongs to the restore that started an
+   * epoch.
+   * @returns the subscriptions that are still paused.
+   */
   keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]>;
   close(): Promise<void>;
 }
 
-/** Replication slots on the local PostgreSQL. Each rejects if it cannot be asked. */
+/**
+ * Reads and changes the replication slots on the local PostgreSQL. Each method rejects if the server cannot
+ * be queried.
+ */
 export interface SlotsPort {
-  /** The slots with these names, and those that keep WAL for members. */
+  /** Reads the slots with the given names, and the slots that retain WAL for members. */
   slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots>;
   changeSlot(step: SlotStep, deadlineMs: number): Promise<void>;
 }
 
-/** The same for logical replication. */
+/** Reads and changes the slots for logical replication on the local PostgreSQL. */
 export interface LogicalSlotsPort extends Pick<SlotsPort, "changeSlot"> {
-  /** Logical slots, and the physical ones of members. */
+  /** Reads the logical slots, and the members' physical slots. */
   logicalSlots(deadlineMs: number): Promise<SeenLogicalSlots>;
-  /** Has the primary write down which transactions run, so that copies of its logical slots become complete. */
+  /**
+   * Makes the primary write its running transactions to the WAL, so that the standbys' copies of its logical
+   * slots become usable.
+   */
   markTransactions(deadlineMs: number): Promise<void>;
 }
 
-/** Programs of the host's owner that want to know what the member does. */
+/** Runs the hook programs that the host's owner has configured for changes of role and of the primary. */
 export interface HooksPort {
   readonly status: HooksStatus;
-  /** Told after every look; only a change means something. Never waits, never throws. */
+  /**
+   * Called with the member's role after every check. Only a changed role runs a hook. Never waits and never
+   * throws.
+   */
   tellRole(role: ServedRole | null): void;
-  /** Told after every look with all that are remembered; only one that was not told before means something. */
+  /**
+   * Called after every check with all changes of the primary that the cluster state remembers. Only a change
+   * that was not passed before runs a hook.
+   */
   tellChanges(changes: readonly PrimaryChange[]): void;
 }
 
-/** What belongs to this host only. */
+/** The local PostgreSQL, and everything else on this host that the member's loop uses. */
 export interface LocalPostgres {
   readonly supervisor: SupervisorPort;
   readonly probe: ProbePort;
-  /** Whether the PostgreSQL at host:port gives a sign of life in time. Never rejects. Absent: nobody can be asked. */
+  /**
+   * Checks whether the PostgreSQL at `address` (host:port) responds within the deadline. Never rejects. If
+   * absent, no server is probed.
+   */
   readonly askForSign?: (address: string, deadlineMs: number) => Promise<boolean>;
-  /** Whether a host says that nothing listens at host:port. Never rejects. Absent: nobody can be asked. */
+  /**
+   * Checks whether the host refuses connections to `address` (host:port), which shows that nothing listens
+   * there. Never rejects. If absent, no port is probed.
+   */
   readonly isRefusing?: (address: string) => Promise<boolean>;
-  /** As in `MemberView`. */
+  /** Returns the IP addresses to which each host name last resolved. */
   readonly knownAddresses?: () => ReadonlyMap<string, readonly string[]>;
-  /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
+  /**
+   * Records in the cluster's events how a standby's blocked replay was unblocked. Never waits and never
+   * throws. If absent, nothing is recorded.
+   */
   readonly tellReplayFreed?: (freed: FreedReplay) => void;
-  /** The same for the log and the member's operation: the rest of a sentence that begins with its name. */
+  /**
+   * Writes a message about a clone to the log and to the member's running operation. `words` is the rest of a
+   * sentence that starts with the member's name. Never waits and never throws.
+   */
   readonly tellCloning?: (words: string) => void;
-  /** Has the primary end its WAL file, so that it is archived. Never waits, never throws. */
+  /**
+   * Makes the primary switch to a new WAL segment, so that the current one is archived. Never waits and never
+   * throws.
+   */
   readonly closePrimaryWal?: () => void;
-  /** Absent: there are no poolers. */
+  /** Waits until no pooler uses this server. Absent if there are no poolers. */
   readonly drainPoolers?: (drain: Drain) => Promise<void>;
-  /** Absent: no other host can be asked. */
+  /**
+   * Fetches the files that a major upgrade needs from another host, and passes them to the supervisor. Absent
+   * if no other host can be called.
+   */
   readonly feedUpgrade?: (feed: Extract<Action, { kind: "feed-upgrade" }>) => Promise<void>;
-  /** The tool for backups. Absent or null: this host makes no backups. */
+  /** Returns the backup tool. If the function is absent or returns null, this host makes no backups. */
   readonly toolInUse?: () => BackupTool | null;
   readonly settings: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;
   readonly hashSettings: (settings: ManagedSettings) => string;

@@ -1,6 +1,9 @@
 const FIRST_MS = 50;
 const LAST_MS = 10_000;
-/** Work that took this long is not repeated at once after a failure, whatever was done in between. */
+/**
+ * A plan that failed after running at least this long is not repeated immediately, even if other plans ran in
+ * between.
+ */
 const LONG_MS = 1_000;
 const LONG_PAUSE_MS_MAX = 10 * 60_000;
 const FAILURES_MAX = 8;
@@ -12,10 +15,11 @@ interface Failure {
 }
 
 /**
- * Delays a plan that is decided again and again although it was carried out, because it has no effect. The delay doubles from 50 ms to
- * 10 s, and starts again after another plan.
+ * Delays a plan that is decided again and again although it was carried out, because it has no effect. The
+ * delay doubles from 50 ms to 10 s, and is reset when another plan is carried out.
  *
- * Long work that failed (a clone without disk space) waits longer than it took, and twice as long each time, up to ten minutes.
+ * Long work that has failed, such as a clone without disk space, is delayed for longer than it took, and
+ * twice as long after each further failure, up to ten minutes.
  */
 export class RetryLater {
   readonly #failures = new Map<string, Failure>();
@@ -23,7 +27,9 @@ export class RetryLater {
   #count = 0;
   #doneAtMs = 0;
 
-  /** Milliseconds until the plan may be carried out again. 0: now. */
+  /**
+   * Returns the milliseconds until the plan with this key may be carried out again, or 0 if it may run now.
+   */
   delayMs(key: string, nowMs: number): number {
     const failedMs = Math.max(0, (this.#failures.get(key)?.untilMs ?? 0) - nowMs);
     if (key !== this.#key) return failedMs;
@@ -31,13 +37,19 @@ export class RetryLater {
     return Math.max(failedMs, this.#doneAtMs + pauseMs - nowMs);
   }
 
-  /** Why delayed long work failed. Null: it did not fail, or is not delayed. */
+  /**
+   * Returns the error of the long work that this plan is delayed for. Null if the plan has not failed, or its
+   * delay is over.
+   */
   whyHeld(key: string, nowMs: number): string | null {
     const failure = this.#failures.get(key);
     return failure === undefined || failure.untilMs <= nowMs ? null : failure.why;
   }
 
-  /** The plan was carried out in `durationMs`. `why`: the error; null: it succeeded. */
+  /**
+   * Records that the plan was carried out, and took `durationMs`. `why` is its error, or null if it
+   * succeeded.
+   */
   done(key: string, nowMs: number, durationMs = 0, why: string | null = null): void {
     const count = (this.#failures.get(key)?.count ?? 0) + 1;
     this.#failures.delete(key);

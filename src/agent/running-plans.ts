@@ -1,4 +1,6 @@
-/** How a plan relates to the one that is being carried out. */
+/**
+ * Classifies a member's plans, and decides whether a new plan may overtake the one that is being carried out.
+ */
 
 import type { MemberStatus } from "../cluster/observation.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
@@ -7,12 +9,13 @@ import type { WatchedWork } from "../cluster/status/headway.ts";
 import type { Action, Plan } from "../decision/plan.ts";
 
 /**
- * A switchover is fenced while the old primary still archives its last WAL and its processes end. They get this long; writes may wait for
- * its pledge.
+ * In a switchover, the epoch is fenced while the old primary still archives its last WAL and its processes
+ * exit. They get this long before the pledge overtakes the clean stop, because writes may be waiting for that
+ * pledge.
  */
 const LAST_PROCESSES_MS = 300;
 
-/** What is carried out again if it is decided again. */
+/** Returns a key that is equal for plans with the same actions, so that a repeated plan can be recognized. */
 export function keyOf({ actions }: Plan): string {
   return actions.length === 0 ? "" : JSON.stringify(actions);
 }
@@ -22,8 +25,11 @@ export function endsServer(action: Action): boolean {
 }
 
 /**
- * A promise, or the end of a clone, never waits behind long work (the supervisor ends that work), and nothing waits behind a checkpoint
- * or the poolers, which only prepare a stop.
+ * Checks whether `plan` may start while `running` is still being carried out.
+ *
+ * A pledge, the stop of a superseded server, and the cancellation of a clone from a backup never wait behind
+ * long work: the supervisor aborts that work. No plan with another reason waits behind a checkpoint or the
+ * draining of the poolers, which only prepare a stop.
  */
 export function mayOvertake(
   plan: Plan,
@@ -39,10 +45,16 @@ export function mayOvertake(
   return (isPromise || plan.reason === "giving-up-backup") && running.reason !== plan.reason;
 }
 
-/** Work that is through sooner is not watched, so an ordinary failover pays nothing for that. */
+/**
+ * PostgreSQL's progress is watched only once a plan has had its reason for this long, so that an ordinary
+ * failover does not pay for the watching.
+ */
 const LONG_MS = 1_000;
 
-/** Null: PostgreSQL is at no long work. @param waitedMs for how long the plan has had its reason. */
+/**
+ * Returns the long work of PostgreSQL whose progress the supervisor should report, or null if there is none.
+ * @param waitedMs for how long the plan has had its current reason.
+ */
 export function workToWatch(
   last: Pick<MemberStatus, "postgres"> | null,
   acting: Action["kind"] | null,
@@ -58,13 +70,19 @@ export function workToWatch(
   return isRecovering ? "recovery" : null;
 }
 
-/** Names the step of a failover that the cluster is at. */
+/**
+ * Returns a key for the step of a failover that the cluster is at. The key changes with each fence and each
+ * new epoch.
+ */
 export function stepOf(state: ClusterState | undefined): string {
   const reign = state === undefined ? null : reignFollowedBy(state);
   return `${reign?.epoch} ${reign?.fence === null}`;
 }
 
-/** Writes wait for it: a pledge, a promotion, or following the new primary. */
+/**
+ * Checks whether writes are waiting for this plan: a pledge, a promotion, or the configuration to follow the
+ * new primary.
+ */
 export function isFailoverStep({ reason, actions }: Plan): boolean {
   return actions.length > 0 && (reason === "pledging" || reason === "promoting" || reason === "configuring");
 }

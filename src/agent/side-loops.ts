@@ -1,6 +1,9 @@
 /**
- * Drives all work beside the member's loop and the leader's. An error there never ends the process: one that the cluster state causes would
- * end each leader in turn. It is logged once, the turn is repeated, and a failure that lasts is a warning with the loop's name.
+ * Runs the side loops, which do all background work other than the member's loop and the leader's loop.
+ *
+ * An error in a side loop never terminates the process, because an error that the cluster state causes would
+ * terminate one leader after the other. Instead the error is logged once and the iteration is retried. A
+ * lasting failure becomes a warning with the loop's name.
  */
 import { AssertionError } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
@@ -14,44 +17,65 @@ import type { Reports } from "./member-loop.ts";
 import type { OwnMember } from "./own-member.ts";
 import { FOR_EVER, type Pause, untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
 
-/** Each of its functions may throw. */
+/** A background task that `SideLoops` runs. Each of its functions may throw. */
 export interface SideLoop {
-  /** For the log and the warning. */
+  /** The loop's name in the log and in the warning. */
   readonly name: string;
-  /** Absent: it only listens or reports. */
+  /**
+   * Runs one iteration, and returns the pause before the next. Absent if the loop only listens or reports.
+   */
   turn?(): Promise<Pause> | Pause;
-  /** Called at each change in consensus, the member's own status included. */
+  /** Called at each change in consensus, including each new status of this member. */
   onChange?(): void;
-  /** The same, and another text than before starts a turn. */
+  /**
+   * Called at the same changes as `onChange`. A result that differs from the previous one starts an
+   * iteration.
+   */
   wakesOn?(): string;
-  /** Its part of the member's status. */
+  /** Returns the loop's part of the member's status. */
   reports?(): Reports;
-  /** Called after the last turn. */
+  /** Releases the loop's resources. Called after the last iteration, unless `atStop` says otherwise. */
   close?(): Promise<void> | void;
-  /** A turn that runs at the stop is interrupted by an early `close`, or left to itself. Absent: it is waited for. */
+  /**
+   * What happens to an iteration that is running when the loop is stopped: an early call of `close`
+   * interrupts it, or it is left running. If absent, the stop waits for the iteration.
+   */
   readonly atStop?: "interrupt" | "leave";
-  /** The pause after a failure is this one, or doubles from the first to the last. Absent: `RETRY_MS`. */
+  /**
+   * The delay after a failure: either a fixed one, or a pair between which the delay doubles. If absent,
+   * `RETRY_MS` applies.
+   */
   readonly retryMs?: number | readonly [first: number, last: number];
-  /** It fails whenever the local PostgreSQL does. That has warnings of its own, so this loop has none meanwhile. */
+  /**
+   * Whether the loop fails whenever the local PostgreSQL does. PostgreSQL's failure has its own warnings, so
+   * this loop raises none meanwhile.
+   */
   readonly needsPostgres?: boolean;
-  /** It reports `driver.failure` in a warning of its own, and the log has this event in place of `loop.failed`. */
+  /**
+   * The log event that replaces `loop.failed`. A loop that sets it must report `driver.failure` in a warning
+   * of its own.
+   */
   readonly failureEvent?: string;
-  /** Its driver puts itself here. */
+  /** The loop's driver, which sets this field itself. */
   driver?: Driver;
 }
 
+/** What a side loop can use of the `LoopDriver` that runs it. */
 export interface Driver {
-  /** Null: the last turn has succeeded. */
+  /** The current problem, and since when the loop has been failing. Null if the last iteration succeeded. */
   readonly failure: { readonly problem: string; readonly sinceMs: number } | null;
-  /** Starts another turn as soon as the present one has ended. */
+  /** Starts another iteration as soon as the current one has finished. */
   wake(): void;
-  /** For work that the turn does not wait for, or that must not end it. A rejection counts as a failure of the loop. */
+  /**
+   * Tracks work that the iteration does not wait for, or whose failure must not abort the iteration. A
+   * rejection is recorded as a failure of the loop, and is not passed on.
+   */
   guard(work: Promise<void>): Promise<void>;
 }
 
-/** What a side loop with a state of its own begins with. */
+/** The base class of side loops that have state of their own. */
 export abstract class LoopBase<Options = OwnMember> {
-  /** Does nothing until the loop is added to `SideLoops`. */
+  /** This default does nothing. It is replaced when the loop is added to `SideLoops`. */
   driver: Driver = { failure: null, wake: () => {}, guard: (work) => work };
   protected readonly options: Options;
 
@@ -63,16 +87,28 @@ export abstract class LoopBase<Options = OwnMember> {
 interface Parts {
   readonly clock: Clock;
   readonly log: Log;
-  /** The pace of the member's looks at rest. Absent or null: it is not known. */
+  /**
+   * Returns the interval between the member's checks while idle. The function is absent, or returns null, if
+   * the interval is unknown.
+   */
   readonly calmMs?: () => number | null;
 }
 
-/** A pause of this length ends with a look of the member, and costs no wake-up of its own. */
+/**
+ * A pause of at least this length is extended to the member's next idle check, so that it costs no wake-up of
+ * its own.
+ */
 const LONG_PAUSE_MS = 5_000;
 const RETRY_MS = [1_000, 5_000] as const;
-/** A server that restarts, or an election, fails some turns and needs nobody. */
+/**
+ * A failure becomes a warning only after this long. A restart of the server or an election makes some
+ * iterations fail, and needs no operator.
+ */
 const LASTING_MS = 10_000;
-/** A loop may fail in some turns and not in others. The same problem is logged again only after so long without it. */
+/**
+ * The same problem is logged again only after it has been absent for this long, because a loop may fail in
+ * some iterations and not in others.
+ */
 const QUIET_MS = 60_000;
 
 /** The side loops of one process. */
@@ -80,19 +116,25 @@ export class SideLoops {
   readonly #parts: Parts;
   readonly #drivers = new Map<SideLoop, LoopDriver>();
 
-  /** Set once the member has a cluster. */
+  /**
+   * Returns the interval between the member's checks while idle. It is set once the member belongs to a
+   * cluster.
+   */
   calmMs: () => number | null = () => null;
 
   constructor({ clock, log }: Omit<Parts, "calmMs">) {
     this.#parts = { clock, log, calmMs: () => this.calmMs() };
   }
 
-  /** They report from now on. */
+  /** Registers the loops. They contribute to the member's status from now on, but run only after `start`. */
   add(...loops: readonly SideLoop[]): void {
     for (const loop of loops) this.#drivers.set(loop, new LoopDriver(loop, this.#parts));
   }
 
-  /** Starts those that do not run yet. @param consensus null: this process has none yet. */
+  /**
+   * Starts the loops that do not run yet.
+   * @param consensus null if this process has not started consensus yet.
+   */
   start(consensus: Pick<Consensus, "onChange"> | null): void {
     for (const driver of this.#drivers.values()) driver.start(consensus);
   }
@@ -101,7 +143,10 @@ export class SideLoops {
     await Promise.all(loops.map((loop) => loop && this.#drivers.get(loop)?.stop()));
   }
 
-  /** @param status the member's last one. */
+  /**
+   * Collects the loops' parts of the member's status, and adds the loops whose failure has lasted.
+   * @param status the member's last status.
+   */
   reports(status: MemberStatus | null): readonly Reports[] {
     const nowMs = this.#parts.clock.nowMs();
     const reports: Reports[] = [];
@@ -123,16 +168,19 @@ function admitsMember(status: MemberStatus | null): boolean {
   return isOpen(status?.postgres) && (status?.entry ?? refusal ?? lockWait ?? connectionFailingMs) == null;
 }
 
-/** Runs one of them. */
+/** Runs one side loop, and handles its failures and retries. */
 export class LoopDriver implements Driver {
   readonly loop: SideLoop;
   readonly #parts: Parts;
   readonly #turns: WakeableLoop;
   #phase: "new" | "started" | "listening" | "stopped" = "new";
   #failure: Driver["failure"] = null;
-  /** Since the end of the last turn, in any function of the loop. */
+  /** Whether any function of the loop has failed since the end of the last iteration. */
   #hasFailed = false;
-  /** How much guarded work runs, and whether the last that ended has failed. */
+  /**
+   * How many promises that were passed to `guard` are pending, and whether the last one that settled was
+   * rejected.
+   */
   #guarded = 0;
   #isGuardedFailing = false;
   #retryMs = 0;
@@ -150,7 +198,10 @@ export class LoopDriver implements Driver {
     return this.#failure;
   }
 
-  /** A loop that was started without consensus listens from the first call with it. */
+  /**
+   * Starts the loop, if it does not run yet. A loop that was started without consensus starts to listen at
+   * the first call that passes one.
+   */
   start(consensus: Pick<Consensus, "onChange"> | null): void {
     const phase = this.#phase;
     if (phase === "listening" || phase === "stopped") return;
@@ -205,19 +256,21 @@ export class LoopDriver implements Driver {
     let pause: Pause | null = null;
     try {
       pause = await (this.loop.turn?.() ?? FOR_EVER);
-      // A turn whose rest cannot end has not succeeded.
+      // The condition that ends the idle state is tested once here, so that the iteration fails if the
+      // condition throws.
       if (typeof pause !== "number") pause.until();
     } catch (error) {
       this.#fail(error);
     }
-    // A turn that only finds the next attempt under way has shown nothing.
+    // An iteration that only finds the next attempt of failed background work still running is no evidence of
+    // recovery.
     const isUndecided = this.#failure !== null && this.#isGuardedFailing && this.#guarded > 0;
     if (pause === null || this.#hasFailed || isUndecided) {
       const { retryMs = RETRY_MS } = this.loop;
       const [firstMs, lastMs] = typeof retryMs === "number" ? [retryMs, retryMs] : retryMs;
       this.#hasFailed = false;
       this.#retryMs = Math.min(lastMs, Math.max(firstMs, 2 * this.#retryMs));
-      // It does not rest meanwhile: only a turn ends a failure.
+      // A failing loop does not go idle, because only a successful iteration clears the failure.
       return typeof pause === "number" ? Math.min(pause, this.#retryMs) : this.#retryMs;
     }
     if (this.#isLogged) this.#parts.log.info("loop.recovered", { loop: this.loop.name });
@@ -249,7 +302,7 @@ export class LoopDriver implements Driver {
 
   #fail(error: unknown): void {
     this.#hasFailed = true;
-    // The stop has closed the connection that the turn used.
+    // An error after the stop is not logged: the stop has closed the connection that the iteration was using.
     if (this.#phase === "stopped") return;
     const { name: loop, failureEvent = "loop.failed" } = this.loop;
     const problem = shortened(maskedText(messageOf(error)));

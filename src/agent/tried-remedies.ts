@@ -2,7 +2,9 @@ import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
 import { remedyOf, type TriedRemedy } from "../decision/members/spent-remedy.ts";
 import type { Plan } from "../decision/plan.ts";
 
-/** Counts how often in a row the member has carried out the same remedy. */
+/**
+ * Counts how often in a row the member has carried out the same remedy, such as a restart of a stuck standby.
+ */
 export class TriedRemedies {
   #last: { readonly name: string; readonly count: number; readonly atMs: number } | null = null;
 
@@ -16,7 +18,10 @@ export class TriedRemedies {
       this.#last = { name, count: (this.#last?.name === name ? this.#last.count : 0) + 1, atMs };
   }
 
-  /** A server that serves or streams was cured, also if the trouble comes back. */
+  /**
+   * Resets the count if the server accepts sessions and, as a standby, streams. The remedy has then worked,
+   * even if the problem comes back later.
+   */
   noteLook(postgres: PostgresStatus, isRefusing: boolean): void {
     const isFed = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
     if (isOpen(postgres) && isFed && !isRefusing) this.#last = null;

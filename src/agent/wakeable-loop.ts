@@ -1,35 +1,53 @@
 import type { Clock } from "../base/clock.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 
-/** Why a sleep ended. Without a reason each wake-up would create an error with its stack, some hundred times a second. */
+/**
+ * The abort reason with which a sleep is interrupted. Without a reason, each wake-up would create an error
+ * with a stack trace, some hundred times a second.
+ */
 const WOKEN = "woken";
 
-/** What ends idleness is mostly a promotion, which has the processor and PostgreSQL to itself for so long. */
+/**
+ * The delay between the end of a loop's idle state and its next iteration. What ends the idle state is mostly
+ * a promotion, which gets the processor and PostgreSQL to itself for this long.
+ */
 const SETTLE_MS = 500;
 
-/** A loop has no work, and takes no turn before it has. */
+/**
+ * The result of an iteration that has found no work. The loop runs no iteration until there is work again.
+ */
 export interface Idle {
-  /** Whether it has. Asked at each change in consensus, the member's own status included, of a loop that listens. */
+  /**
+   * Returns whether the loop has work again. If the loop listens to consensus, this is called at each change,
+   * including each new status of this member.
+   */
   readonly until: () => boolean;
-  /** Absent: no timer is set. */
+  /** The longest time for which the loop stays idle. If absent, no timer is set. */
   readonly atMostMs?: number;
 }
 
 export const FOR_EVER: Idle = { until: () => false };
 
-/** What a turn asks for: the milliseconds until the next one, or none for now. */
+/**
+ * The result of an iteration: the milliseconds until the next iteration, or `Idle` if none is needed for now.
+ */
 export type Pause = number | Idle;
 
-/** Until the first beat that is at least `leastMs` away. Loops that sleep until a beat of the same pace share one wake-up of their thread. */
+/**
+ * Returns the time until the first multiple of `paceMs` that is at least `leastMs` away. Loops that align
+ * their sleep to the same interval share one wake-up of their thread.
+ */
 export function untilBeatMs(nowMs: number, paceMs: number, leastMs: number): number {
   return Math.ceil(Math.ceil((nowMs + leastMs) / paceMs) * paceMs - nowMs);
 }
 
 /**
- * A loop whose turn starts after an event, and at the latest after the time that the last turn asked for.
+ * A loop that runs an iteration after each wake-up, and at the latest after the pause that the last iteration
+ * returned.
  *
- * Turns never overlap. All wake-ups during a turn lead to one more. An error ends the process, as it must in the member's loop and the
- * leader's: all others run in `side-loops.ts`.
+ * Iterations never overlap. All wake-ups during an iteration cause one more iteration. An error terminates
+ * the process, as it must in the member's loop and the leader's loop. All other loops run in `side-loops.ts`,
+ * which catches their errors.
  */
 export class WakeableLoop {
   readonly #clock: Clock;
@@ -41,7 +59,10 @@ export class WakeableLoop {
   #ended: Promise<void> = Promise.resolve();
   #unsubscribe: () => void = () => {};
 
-  /** `turn` does the work and resolves with the pause before the next turn, which a wake-up ends. */
+  /**
+   * `turn` runs one iteration, and resolves with the pause before the next one. A wake-up cuts that pause
+   * short.
+   */
   constructor(clock: Clock, turn: () => Promise<Pause>) {
     this.#clock = clock;
     this.#turn = turn;
@@ -51,7 +72,10 @@ export class WakeableLoop {
     this.#ended = this.#run();
   }
 
-  /** Each change in consensus after which `describe` gives another text starts a turn. */
+  /**
+   * Subscribes to consensus. Each change after which `describe` returns a different string starts an
+   * iteration.
+   */
   listen(consensus: Pick<Consensus, "onChange">, describe: () => string): void {
     let before = "";
     this.#unsubscribe = consensus.onChange(() => {
@@ -63,13 +87,13 @@ export class WakeableLoop {
     });
   }
 
-  /** Starts another turn as soon as the present one has ended. */
+  /** Starts another iteration as soon as the current one has finished. */
   wake(): void {
     this.#wake.abort(WOKEN);
     this.#idle?.over.abort(WOKEN);
   }
 
-  /** The same after this time, unless a turn has begun by then. */
+  /** Wakes the loop after `delayMs`, unless an iteration has started by then. */
   wakeWithin(delayMs: number): void {
     if (this.#later !== null) return;
     const later = new AbortController();
@@ -79,7 +103,9 @@ export class WakeableLoop {
     });
   }
 
-  /** No turn starts after this. Resolves when the present one has ended. */
+  /**
+   * Stops the loop, so that no further iteration starts. Resolves when the current iteration has finished.
+   */
   async stop(): Promise<void> {
     this.#unsubscribe();
     this.#stop.abort(WOKEN);

@@ -1,18 +1,22 @@
-/** Decides whether a host with the right secret gets a join token. */
+/** Decides whether a host that knows the cluster's secret gets a join token. */
 import { err, ok, type Result } from "../base/result.ts";
 import { type ClusterState, memberByName } from "../cluster/state.ts";
 import type { Presence } from "./presence.ts";
 
+/** An empty host that asks to join the cluster. */
 export interface Newcomer {
   readonly instance: string;
   readonly name: string;
-  /** The address of its API, as it reports it. */
+  /** The address of the newcomer's API, as the newcomer reports it. */
   readonly address: string;
 }
 
 /**
- * @param there the host that answers at the newcomer's address; the error says why none does.
- * @returns the name of the member that it replaces, or null for a new one; the error says why it is refused.
+ * Decides whether the newcomer may join, and whether it replaces a member.
+ * @param hostAtAddress the presence of the host that answers at the newcomer's address, or the reason why
+ * none answers.
+ * @returns the name of the member that the newcomer replaces, or null if it becomes an additional member. The
+ * error says why the newcomer is refused.
  */
 export function decideAdmission(
   state: ClusterState,
@@ -26,7 +30,8 @@ export function decideAdmission(
     return err(`${where}, but ${there.value.name} answers there: correct [api] advertise on its host`);
   const present = memberByName(state, name);
   if (present === undefined) return ok(null);
-  // The former member's address leads to the newcomer, so the former process has ended and its disk is gone.
+  // The newcomer answers at the former member's address, so the former process has exited and its disk is
+  // gone.
   if (present.apiAddress === address) return ok(name);
   return err(
     `the cluster already has a member ${name}, at ${present.apiAddress}: give this host another name; or, if that member is lost, run 'guacamole member remove ${name}'`,

@@ -1,36 +1,37 @@
 /**
- * Decides how a cluster gets its data once all its members are there and empty: by the spec file, which every host must have alike
- * (roadmap/0015-automatic-initialization.md).
+ * Decides how a cluster gets its data once all its members have joined and are empty: the leader applies the
+ * spec file, and then initializes PostgreSQL or becomes a standby cluster. Nothing happens unless every host
+ * has the same spec file, or none has one (roadmap/0015-automatic-initialization.md).
  */
 import type { Result } from "../base/result.ts";
 import type { Heard } from "./decide-founding.ts";
 import type { Hold, SitePlan } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 
-/** What the leader knows. */
+/** What the Raft leader knows when it decides. */
 export interface FirstStartView {
-  /** Of the leader's own file. Null: it has none. */
+  /** The plan from the leader's own spec file. Its value is null if the leader has no spec file. */
   readonly plan: Result<SitePlan | null, string>;
   readonly own: Presence;
   readonly heard: readonly Heard[];
   readonly size: number;
-  /** Of the plan that this leader has applied. Null: none. */
+  /** The hash of the plan that this leader has applied, or null if it has applied none. */
   readonly appliedMark: string | null;
 }
 
-/** What the leader does next. */
+/** What the Raft leader does next. */
 export type FirstStartStep =
   | Hold
   | { readonly kind: "apply"; readonly plan: SitePlan }
   | { readonly kind: "follow"; readonly plan: SitePlan; readonly follow: NonNullable<SitePlan["follow"]> }
   | { readonly kind: "initialize"; readonly plan: SitePlan | null };
 
-/** Only for a cluster that `decideInitialization` lets begin. */
+/** Must be called only after `decideInitialization` has allowed the initialization. */
 export function decideFirstStart(view: FirstStartView): FirstStartStep {
   if (!view.plan.ok) return { kind: "ask", why: `on ${view.own.name}, ${view.plan.error}`, spec: "refused" };
   const plan = view.plan.value;
   const answers = [view.own, ...view.heard.flatMap(({ presence }) => presence ?? [])];
-  // Only members read their file.
+  // Only hosts that are already members report their spec file.
   const members = answers.filter(({ standing }) => standing.kind === "member");
   const hosts = [...new Map(members.map((each) => [each.instance, each])).values()];
   const difference = whyNotAlike(view.own.name, plan, hosts);
@@ -47,7 +48,8 @@ export function decideFirstStart(view: FirstStartView): FirstStartStep {
   }
   if (view.appliedMark !== plan.mark && Object.keys(plan.sections).length > 0) return { kind: "apply", plan };
   if (plan.follow !== null) return { kind: "follow", plan, follow: plan.follow };
-  // Hosts that were lost come back as empty as new ones. Only the other site knows the difference.
+  // The hosts of a lost site come back just as empty as new hosts, and only the standby site can show the
+  // difference. So no data is created until each standby site in the file has reported that it has none.
   const unheard = plan.followers.find(
     ({ site }) => !hosts.some(({ file }) => file?.emptySites.includes(site)),
   );
@@ -56,7 +58,7 @@ export function decideFirstStart(view: FirstStartView): FirstStartStep {
     : { kind: "wait", why: awaitsSite(unheard.site), spec: "accepted" };
 }
 
-/** The reason to wait for a host without a spec file, while others have one. */
+/** Returns the reason to wait when one host has no spec file while other hosts have one. */
 export function lacksFile(name: string): string {
   return `${name} has no spec file, and other hosts have one: give every host the same [cluster] spec-file, and restart guacamole where you add it`;
 }

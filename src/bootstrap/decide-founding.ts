@@ -1,6 +1,10 @@
 /**
- * Decides what a host does that has never belonged to a cluster: it joins the existing cluster, or forms a new one if
- * all listed hosts are empty (roadmap/0015-automatic-initialization.md).
+ * Decides what a host does that has never belonged to a cluster (roadmap/0015-automatic-initialization.md).
+ *
+ * The host joins a cluster with data as soon as one answers. Otherwise all listed hosts must answer first,
+ * because an unresponsive host may have the data. It then joins a cluster without data if there is one. If
+ * all hosts are empty, each nominates the host with the smallest random `instance` id, and that host forms
+ * the cluster once all have nominated it.
  */
 import type { Hold } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
@@ -8,28 +12,35 @@ import type { Presence } from "./presence.ts";
 /** The answer from one address of `[cluster] members`. */
 export interface Heard {
   readonly address: string;
-  /** Null: no host with the right secret answered there. `problem` says why. */
+  /** Null if no host with the right secret answered at this address. `problem` then says why. */
   readonly presence: Presence | null;
   readonly problem: string | null;
 }
 
 export interface FoundingView {
+  /** The random id of this host's process. */
   readonly instance: string;
   readonly clusterName: string;
   /** The minimum number of members of a new cluster. */
   readonly size: number;
-  /** Why the cluster may have existed before, and the ways out. Null: nothing shows that to this host. */
+  /**
+   * The reason to suspect that the cluster has existed before, with the remedies. Null if this host has found
+   * no such evidence.
+   */
   readonly formerCluster: Hold | null;
-  /** One entry for each address. */
+  /** The answers of the listed hosts, with one entry for each address. */
   readonly heard: readonly Heard[];
 }
 
 export type FoundingStep =
-  /** `appoints`: the host that this member would let form the cluster. */
+  /**
+   * `appoints` is the `instance` of the host that this host nominates to form the cluster, or null if it
+   * nominates none yet.
+   */
   | { readonly kind: "wait"; readonly why: string; readonly appoints: string | null }
-  /** Continues to look, but needs a person to change something. */
+  /** The host keeps checking, but cannot continue until a person changes something. */
   | { readonly kind: "ask"; readonly why: string }
-  /** Any of these addresses can admit it. */
+  /** The host joins a cluster. The member at any of these addresses can admit it. */
   | { readonly kind: "join"; readonly addresses: readonly string[] }
   | { readonly kind: "form" };
 
@@ -43,14 +54,14 @@ export function decideFounding(view: FoundingView): FoundingStep {
     return ask(
       `${stranger.name} belongs to the cluster '${stranger.clusterName}', but this host looks for '${clusterName}': correct [cluster] name or members`,
     );
-  // A cluster with data is the right one, whichever hosts are silent.
+  // A cluster with data is joined even if some of the listed hosts do not answer.
   const withData = clustersIn(present, true);
   if (withData.length > 0) return joinOnly(withData);
-  // A silent host may belong to a cluster with data.
+  // Otherwise all listed hosts must answer, because an unresponsive host may belong to a cluster with data.
   return whyIncomplete(view, present) ?? found(view, present);
 }
 
-/** An address that answered. */
+/** A host that has answered, with the address at which it was asked. */
 interface Present {
   readonly address: string;
   readonly presence: Presence;
@@ -70,7 +81,7 @@ function whyIncomplete({ instance, size, heard }: FoundingView, present: readonl
   return entering === undefined ? null : wait(`${entering.name} is forming, joining or starting`);
 }
 
-/** All listed hosts have answered, and none of them has data. */
+/** Decides the step for the case that all listed hosts have answered and none of them has data. */
 function found(view: FoundingView, present: readonly Present[]): FoundingStep {
   const members = distinct(present);
   const names = members.map(({ name }) => name);
@@ -80,11 +91,13 @@ function found(view: FoundingView, present: readonly Present[]): FoundingStep {
   if (begun.length > 0) return joinOnly(begun);
   const { formerCluster } = view;
   if (formerCluster !== null) return (formerCluster.kind === "ask" ? ask : wait)(formerCluster.why);
-  // The storage may be mounted on one host only.
+  // Another host's evidence of an earlier cluster applies too, because the backup storage may be mounted on
+  // only one host.
   for (const { name, standing } of members)
     if (standing.kind === "empty" && standing.objection !== undefined)
       return wait(`on ${name}, ${standing.objection}`);
-  // The choice is random and not by name: no host is special, and a host that lost its disk counts as a new one.
+  // The nominee is chosen by its random id and not by its name, so no host is special, and a host that has
+  // lost its disk is treated like a new one.
   const [first = ""] = members.map(({ instance }) => instance).toSorted();
   const isAgreed = members.every(({ standing }) => standing.kind === "empty" && standing.appoints === first);
   if (first === view.instance && isAgreed) return { kind: "form" };
@@ -92,7 +105,10 @@ function found(view: FoundingView, present: readonly Present[]): FoundingStep {
   return { kind: "wait", why: `${name} forms the cluster`, appoints: first };
 }
 
-/** The addresses of each cluster. */
+/**
+ * Groups the answering members by their cluster, including only clusters whose initialization has started, or
+ * only those where it has not.
+ */
 function clustersIn(present: readonly Present[], isInitialized: boolean): readonly (readonly Present[])[] {
   const clusters = new Map<string, Present[]>();
   for (const each of present) {
@@ -103,6 +119,7 @@ function clustersIn(present: readonly Present[], isInitialized: boolean): readon
   return [...clusters.values()];
 }
 
+/** Returns the step that joins the only cluster, or that asks for a person if there are several clusters. */
 function joinOnly(clusters: readonly (readonly Present[])[]): FoundingStep {
   const [only = [], other] = clusters;
   if (other === undefined) return { kind: "join", addresses: only.map(({ address }) => address) };
@@ -112,7 +129,7 @@ function joinOnly(clusters: readonly (readonly Present[])[]): FoundingStep {
   );
 }
 
-/** Two addresses may belong to the same member. */
+/** Returns each answering host once, because two addresses may lead to the same host. */
 function distinct(present: readonly Present[]): readonly Presence[] {
   return [...new Map(present.map(({ presence }) => [presence.instance, presence])).values()];
 }

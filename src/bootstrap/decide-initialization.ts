@@ -1,6 +1,6 @@
 /**
- * Decides when a cluster that formed by itself creates PostgreSQL's data. That happens once, and only after all
- * members have joined.
+ * Decides when a cluster that was bootstrapped automatically creates PostgreSQL's data. That happens once,
+ * and only after all members have joined and have reported an empty data directory.
  */
 import type { MemberId } from "../base/ids.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
@@ -12,16 +12,16 @@ export interface InitializationView {
   readonly state: ClusterState;
   /** The number of members that must have joined. */
   readonly size: number;
-  /** The latest status of each member's PostgreSQL. Null: unknown. */
+  /** Returns the latest status of a member's PostgreSQL, or null if it is unknown. */
   readonly postgresOf: (id: MemberId) => PostgresStatus | null;
-  /** The answers from the listed hosts. */
+  /** The answers from the hosts in `[cluster] members`. */
   readonly heard: readonly Heard[];
 }
 
 export type InitializationStep =
   | { readonly kind: "done" }
   | { readonly kind: "wait"; readonly why: string }
-  /** Needs a person to change something. */
+  /** The initialization cannot start until a person changes something. */
   | { readonly kind: "ask"; readonly why: string }
   | { readonly kind: "initialize" };
 

@@ -1,16 +1,22 @@
-/** Decides whether a site that has proven the secret of its `follow` gets a link token. */
+/**
+ * Decides whether a future standby cluster gets a link token, after it has proven that it knows the secret in
+ * its `follow` section of the spec file.
+ */
 import { isSpent } from "../cluster/site/shared-secret.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LinkQuestion } from "./presence.ts";
 
-/** `later`: the cluster has no primary yet. */
+/** `later` means that this cluster has no primary yet, so the other site should ask again. */
 export type LinkStep =
   | { readonly kind: "link" | "later" }
   | { readonly kind: "refused"; readonly why: string };
 
 const NEW_SECRET = "put a new secret into the spec files of both sites";
 
-/** The reasons are read on the site that asks. */
+/**
+ * The reasons for a refusal are shown on the site that asks, so "it" and "there" in their texts mean this
+ * site.
+ */
 export function decideLink(
   state: ClusterState,
   { from, fromId, to }: LinkQuestion,

@@ -1,4 +1,7 @@
-/** On the leader of a cluster without data: applies the spec file, and then initializes or follows. */
+/**
+ * Runs on the Raft leader of a cluster without data. It applies the spec file, and then initializes
+ * PostgreSQL or makes the cluster a standby cluster.
+ */
 import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
@@ -10,41 +13,54 @@ import type { Presence } from "./presence.ts";
 import { askMember } from "./question-line.ts";
 import { Seal } from "./sealed.ts";
 
-/** A refused request has an entry in the audit trail, and may have started PostgreSQL for a trial. A changed file is tried at once. */
+/**
+ * The backoff after a refusal. Each refused request adds an entry to the audit trail, and may have started a
+ * PostgreSQL to test the settings. A changed spec file is tried immediately.
+ */
 const RETRY_MS = { first: 2_000, last: 60_000 } as const;
-/** The other site waits for this one's question. */
+/**
+ * The interval between requests for a link token. It is short because the other site creates no data until
+ * this site has asked.
+ */
 const ASK_AGAIN_MS = 1_000;
 
-/** A link token, and the member that gave it. */
+/** A link token, and the address of the other site's member that issued it. */
 interface Invitation {
   readonly address: string;
   readonly token: string;
 }
 
-/** The work on one version of the file. */
+/** The progress and the retry state for one version of the spec file. */
 interface Attempt {
   readonly mark: string | null;
   hold: Hold | null;
   notBeforeMs: number;
   retryMs: number;
   invitation: Invitation | null;
-  /** The operation of `initdb` that was begun last. */
+  /** The id of the `initdb` operation that was started last. */
   operationId: string | null;
 }
 
-/** All that it remembers may be lost with the leader: each step can be repeated. */
+/**
+ * The state of this class is only in memory, and is lost with the leader. That is safe because each step can
+ * be repeated.
+ */
 export class FirstStart {
   readonly #options: FounderOptions;
   #applied: { readonly mark: string; readonly term: number } | null = null;
   #attempt: Attempt | null = null;
-  /** Of the site to follow, by address. */
+  /** The cluster id that each host of the site to follow has reported, by the host's address. */
   readonly #clusterIds = new Map<string, string | null>();
 
   constructor(options: FounderOptions) {
     this.#options = options;
   }
 
-  /** @returns null after a step forward. */
+  /**
+   * Takes the next step.
+   * @returns the reason to wait, or null after a successful step or if the initialization has already
+   * started.
+   */
   async turn(
     { state, raft }: Consensus,
     plan: Result<SitePlan | null, string>,
@@ -53,7 +69,8 @@ export class FirstStart {
   ): Promise<Hold | null> {
     const { config, clock } = this.#options;
     if (state.initialization !== null) return null;
-    // Another leader may have applied another version meanwhile.
+    // In a new Raft term the spec is applied again, because another leader may have applied another version
+    // meanwhile.
     if (this.#applied?.term !== raft.term) this.#applied = null;
     const step = decideFirstStart({
       plan,
@@ -88,7 +105,7 @@ export class FirstStart {
     const hold = await ("site" in follow
       ? this.#followSite(plan, follow, attempt, state)
       : this.#followServer(plan, follow));
-    // What it follows may not be there yet.
+    // A hold at this point is no refusal of the spec, because the site or server to follow may not exist yet.
     return hold && { ...hold, spec: "accepted" };
   }
 
@@ -101,7 +118,8 @@ export class FirstStart {
     const { asOwner, log } = this.#options;
     const fromFiles = plan.fromFiles ? `&fromFiles=${encodeURIComponent(plan.fromFiles)}` : "";
     const path = `/v1/spec?declare=true${plan.hasPasswords ? "&passwords=true" : ""}${fromFiles}`;
-    // With the generation, a leader that was frozen here cannot set a running cluster back.
+    // The request is conditional on the spec's generation, so that a leader that was frozen at this point
+    // cannot later revert the spec of a running cluster.
     const applied = await asOwner("PUT", path, plan.sections, "the spec file", generation);
     if (!applied.ok) return refused(plan, "sections", applied.error);
     const { notices } = applied.value;
@@ -136,12 +154,16 @@ export class FirstStart {
       attempt.invitation === null ? await this.#askForToken(follow, state) : ok(attempt.invitation);
     if (!invited.ok) return invited.error;
     const begun = await this.#options.asOwner("POST", "/v1/site/follow", invited.value);
-    // The token outlasts a failed trial of the servers. A new one would change the role's password there each time.
+    // The token is reused after a failed test of the other site's servers, because each new token changes the
+    // replication role's password on that site.
     attempt.invitation = !begun.ok && begun.error.code === "source-unfit" ? invited.value : null;
     return begun.ok ? null : refused(plan, "follow", begun.error);
   }
 
-  /** One host after the other, since each token replaces the one before. */
+  /**
+   * Asks the other site's hosts for a link token. They are asked one at a time, because each new token
+   * invalidates the previous one.
+   */
   async #askForToken(
     { site, hosts, secret }: FollowedSite,
     state: ClusterState,
@@ -163,7 +185,8 @@ export class FirstStart {
         : "why" in asked.value
           ? asked.value.why
           : "something else answered";
-      // The other site's words go into logs and terminals here.
+      // The other site's text goes into this site's logs and terminals, so it is shortened and its control
+      // characters are replaced.
       reasons.push({ address, why: shortened(why).replaceAll(/\p{Cc}/gu, " ") });
     }
     const said = [...Map.groupBy(reasons, ({ why }) => why)].map(
@@ -177,6 +200,7 @@ export class FirstStart {
   }
 }
 
+/** Converts a refusal by the member's own API to a hold. Only a status below 500 is a refusal of the spec. */
 function refused(plan: SitePlan | null, part: Parameters<SitePlan["explain"]>[0], refusal: OwnRefusal): Hold {
   const why = (plan?.explain(part, refusal) ?? refusal.why).replace(/\.$/, "");
   return refusal.status >= 500 ? { kind: "ask", why } : { kind: "ask", why, spec: "refused" };

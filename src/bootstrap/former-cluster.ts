@@ -1,4 +1,7 @@
-/** Decides whether empty hosts may be those of a cluster that has existed, by what lies outside them (roadmap/0015-automatic-initialization.md). */
+/**
+ * Decides whether empty hosts may belong to a cluster that has existed before, from the backups and archived
+ * WAL in their storage (roadmap/0015-automatic-initialization.md).
+ */
 import { isRecord } from "../base/records.ts";
 import {
   directoryInCommand,
@@ -10,17 +13,22 @@ import type { HostTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../cluster/backup/storage-finding.ts";
 import type { FoundingConfig, Hold, SitePlan } from "./founder-options.ts";
 
-/** Where a cluster's backups and WAL would be. */
+/** The directories and pgBackRest stanzas in which a cluster's backups and WAL would be. */
 export interface StoragePlaces {
   readonly directories: readonly string[];
   readonly stanzas: readonly PgBackRest[];
-  /** Nothing names them. So one that cannot be read, as on a host without pgBackRest, holds nothing up. Absent: they are named. */
+  /**
+   * True if no configuration names these locations. A guessed location that cannot be read, as on a host
+   * without pgBackRest, does not block the bootstrap.
+   */
   readonly isGuess?: true;
 }
 
 /**
- * Those that the host's file or the spec names. Without any, the stanza of the cluster's name: a command may have set it, and that is lost with
- * the cluster. A cluster that is to follow makes no data of its own, so it has none to fear.
+ * Returns the storage locations that the host's configuration file or the spec names. If they name none, it
+ * guesses the pgBackRest stanza with the cluster's name, because a command may have configured that stanza,
+ * and such a setting is lost with the cluster. A future standby cluster creates no data of its own, so it has
+ * no locations to check.
  */
 export function storagePlacesOf(
   tool: HostTool | null,
@@ -52,9 +60,9 @@ export function storagePlacesOf(
 }
 
 /**
- * Null: nothing stands against an empty cluster.
+ * Returns the reason not to form an empty cluster, or null if there is none.
  *
- * @param findings null: the storage has not answered yet.
+ * @param findings null if the storage has not answered yet.
  */
 export function holdForStorage(
   { clusterName, backup }: Pick<FoundingConfig, "clusterName" | "backup">,

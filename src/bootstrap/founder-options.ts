@@ -1,4 +1,4 @@
-/** What the founder and its parts work with. */
+/** The types and dependencies that the `Founder` and its parts share. */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
@@ -6,59 +6,79 @@ import type { Consensus } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
 import type { Route } from "../system/http.ts";
 
-/** The section `[cluster]` of the host's file. */
+/** The section `[cluster]` of the host's configuration file. */
 export interface FoundingConfig {
   readonly clusterName: string;
-  /** The configured hosts. A name may stand for several. */
+  /** The configured hosts. One DNS name may resolve to several hosts. */
   readonly members: readonly { readonly host: string; readonly port: number }[];
   /** The minimum number of members of a new cluster. */
   readonly size: number;
   readonly secret: string;
-  /** Where the cluster has a backup that guacamole cannot see, for messages. Null: none is configured. */
+  /**
+   * The user's description of a backup that guacamole cannot see, or null if none is configured. If it is
+   * set, empty hosts form no cluster, and the message quotes it.
+   */
   readonly backup: string | null;
-  /** Absent: none is configured. */
+  /** The path of the spec file, if one is configured. */
   readonly specFile?: string;
 }
 
-/** What a founder is given. */
+/** The dependencies of a `Founder`. */
 export interface FounderOptions {
   readonly config: FoundingConfig;
   readonly name: string;
-  /** host:port of this member's API, for other hosts. */
+  /** The host:port at which other hosts reach this member's API. */
   readonly address: string;
-  /** The id of this process. */
+  /** The random id of this process, which is new after each start. */
   readonly instance: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** This member's present state. `entering`: it is forming, joining or starting. */
+  /**
+   * Returns this member's current state: null if it belongs to no cluster, and `entering` while it is
+   * forming, joining or starting.
+   */
   readonly member: () => null | "entering" | FoundMember;
-  /** Looks outside the hosts for a sign that this cluster has existed before. */
+  /**
+   * Checks the backup storage and the Kubernetes Service for evidence that this cluster has existed before.
+   */
   readonly formerCluster: (plan: SitePlan | null) => Promise<Hold | null>;
-  /** Tells whoever waits for it what has become of the spec file. `refusal` null: it is accepted, and the data is to come later. */
+  /**
+   * Reports the verdict on the spec file to whoever waits for it, which is Helm's hook. A null `refusal`
+   * means that the spec is accepted, and that the data will be created later.
+   */
   readonly noteVerdict: (plan: Result<SitePlan | null, string>, refusal: string | null) => Promise<void>;
   /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
     path: string,
     body?: object,
-    /** For the audit trail, in place of the usual one. */
+    /** The reason for the audit trail, in place of the default reason. */
     reason?: string,
     ifGeneration?: number,
   ) => Promise<Result<Readonly<Record<string, unknown>>, OwnRefusal>>;
-  /** Reads what the spec file says of this cluster. Null: there is none. The error has the line and the way out. */
+  /**
+   * Reads the part of the spec file that applies to this cluster. The value is null if there is no spec file.
+   * The error includes the line number and the remedy.
+   */
   readonly readPlan: (part: PlanPart) => Promise<Result<SitePlan | null, string>>;
   /** How this host reaches the API of another site. */
   readonly siteRoute: Route;
 }
 
-/** `links`: only each `follow` is read and checked. That costs the same for any spec, and a flaw in the settings holds up no link. */
+/**
+ * How much of the spec file is read. With `links`, only the `follow` sections are read and checked. That
+ * costs the same for a spec of any size, and an error in the settings cannot block a link.
+ */
 export type PlanPart = "all" | "links";
 
-/** Why nothing is done now. `ask`: it needs a person to change something. */
+/**
+ * The reason why the bootstrap does not continue now. The kind `ask` means that a person has to change
+ * something.
+ */
 export interface Hold {
   readonly kind: "wait" | "ask";
   readonly why: string;
-  /** Absent: it says nothing of the spec file. */
+  /** The verdict on the spec file. Absent if this hold implies none. */
   readonly spec?: "refused" | "accepted";
 }
 
@@ -66,48 +86,56 @@ export interface Hold {
 export interface OwnRefusal {
   readonly status: number;
   readonly code: string;
-  /** With the way out. */
+  /** The error's text, including its remedy. */
   readonly why: string;
   readonly errors?: readonly { readonly field: string; readonly message: string }[];
 }
 
-/** What a spec file says of one cluster, with its secrets read. */
+/** The part of a spec file that applies to one cluster, with the secrets that it refers to already read. */
 export interface SitePlan {
-  /** Equal on two hosts if their plans are. */
+  /** A hash of the plan, which is equal on two hosts if their plans are equal. */
   readonly mark: string;
-  /** The bodies of `PUT /v1/spec` and `POST /v1/cluster/initialize`. */
+  /**
+   * `sections` is the body of `PUT /v1/spec`, and `initialize` is the body of `POST /v1/cluster/initialize`.
+   */
   readonly sections: object;
   readonly initialize: object;
-  /** The sections have passwords out of files. */
+  /** Whether `sections` contains passwords that were read from files. */
   readonly hasPasswords: boolean;
-  /** The query `fromFiles` of `PUT /v1/spec`. Absent: no setting needs it. */
+  /**
+   * The query parameter `fromFiles` of `PUT /v1/spec`, which names the settings whose values are secrets read
+   * from files. Absent if there are none.
+   */
   readonly fromFiles?: string | undefined;
-  /** `source`: as in `POST /v1/site/source`. Null: the cluster makes data of its own. */
+  /**
+   * What this cluster replicates from: another site, or a server (`source`, as in `POST /v1/site/source`).
+   * Null if the cluster creates its own data.
+   */
   readonly follow: FollowedSite | { readonly source: object } | null;
-  /** The sites whose `follow` names this one. */
+  /** The sites whose `follow` section names this cluster. */
   readonly followers: readonly SharingSite[];
-  /** The paths of the files with those secrets. */
+  /** The paths of the files from which the spec's secrets are read. */
   readonly files: readonly string[];
-  /** Words a refusal of one of its parts, with the place in the file. */
+  /** Formats the API's refusal of one part of the plan, with that part's location in the spec file. */
   readonly explain: (part: "sections" | "initialize" | "follow", refusal: OwnRefusal) => string;
 }
 
-/** Another site, and the secret that links the two. */
+/** The name of another site, and the shared secret with which the two sites are linked. */
 export interface SharingSite {
   readonly site: string;
   readonly secret: string;
 }
 
-/** The site that a cluster is to follow. */
+/** The site of which this cluster is to become a standby cluster. */
 export interface FollowedSite extends SharingSite {
-  /** host:port of its APIs. */
+  /** The host:port of each of that site's APIs. */
   readonly hosts: readonly string[];
 }
 
-/** A member whose control plane runs. */
+/** A member that belongs to a cluster and whose control plane is running. */
 export interface FoundMember {
   readonly consensus: Consensus;
   readonly selfId: MemberStatus["memberId"];
-  /** Null before its first status. */
+  /** The member's own latest status, or null before the first one. */
   readonly status: MemberStatus | null;
 }

@@ -1,7 +1,10 @@
 /**
- * With `init = "auto"` in the host's file, this does the work of `guacamole form`, `member add`, `join`, `apply` and `init`
- * (roadmap/0015-automatic-initialization.md). The decisions are made elsewhere; this class asks the other hosts and
- * carries them out.
+ * Bootstraps a cluster without an operator. With `init = "auto"` in the host's configuration file, it does
+ * the work of `guacamole form`, `member add`, `join`, `apply` and `init`, through the member's own API
+ * (roadmap/0015-automatic-initialization.md).
+ *
+ * The decisions are pure functions in the `decide-*` files of this folder. This class asks the other hosts,
+ * answers their questions, and carries out the decisions.
  */
 import { ok, type Result } from "../base/result.ts";
 import { memberById } from "../cluster/state.ts";
@@ -18,9 +21,15 @@ import { Seal } from "./sealed.ts";
 import { sharedHashOf } from "./shared-hash.ts";
 
 const TURN_MS = 500;
-/** Anybody can send a question, and the answer may need the file or the chart's Secret. */
+/**
+ * How long a plan is cached. Anybody can send a question, and without the cache each answer could read the
+ * spec file or the chart's Secret.
+ */
 const PLAN_KEPT_MS = 2_000;
-/** A verdict that stands is repeated: whoever waits for it takes only such a refusal for final. */
+/**
+ * An unchanged verdict is reported again at this interval, because Helm's hook treats only a repeated refusal
+ * as final.
+ */
 const VERDICT_AGAIN_MS = 10_000;
 const TOKEN_TTL_SECONDS = 60;
 
@@ -33,11 +42,13 @@ export class Founder {
   readonly #door: LinkDoor;
   readonly #plans = new Map<PlanPart, { readonly read: ReadPlan; untilMs: number }>();
   readonly #stopping = new AbortController();
+  /** The `instance` of the host that this host nominates to form the cluster, or null. */
   #appoints: string | null = null;
+  /** The evidence of an earlier cluster because of which this host nominates nobody, or null. */
   #objection: string | null = null;
   #noted: { readonly why: string; readonly untilMs: number } | null = null;
   #told: string | null = null;
-  /** The last `form` or `join`. If it stops halfway, only the same request finishes it. */
+  /** The last `form` or `join` request. If it is interrupted halfway, only the same request can finish it. */
   #lastAttempt: (() => Promise<unknown>) | null = null;
 
   constructor(options: FounderOptions) {
@@ -51,26 +62,30 @@ export class Founder {
     void this.#run();
   }
 
-  /** Why the cluster is not there yet, as a clause. */
+  /** Why the cluster is not ready yet, as a clause. */
   get waitsFor(): string {
     return this.#told ?? "it waits until all hosts have joined";
   }
 
-  /** Stops looking. Requests that were sent continue. */
+  /** Stops the loop. Requests that were already sent continue. */
   stop(): void {
     this.#stopping.abort();
   }
 
-  /** Answers an encrypted question of another host, or of a site that is to follow. Null: its secret differs. */
+  /**
+   * Answers an encrypted question from another host, or from a future standby cluster. Returns null if the
+   * sender's secret is unknown.
+   */
   async answer(asked: string): Promise<string | null> {
     const answer = await answerSealed(this.#seal, asked, (question) => this.#answer(question));
     return answer ?? this.#door.answer(asked, await this.#readPlan("links"));
   }
 
-  /** Hashes of the secrets for links that the spec file has now. */
+  /** Returns the hashes of the link secrets that the spec file contains now. */
   async sharedHashes(): Promise<readonly string[]> {
     const plan = await this.#options.readPlan("links");
-    // A link must be removable with a broken file, too. Its own secret is spent already.
+    // An invalid file is only logged, because a link must be removable in that case too. The secret of the
+    // link itself is already recorded as used.
     if (!plan.ok) this.#options.log.warn("founding.file-not-read", { why: plan.error });
     if (!plan.ok || plan.value === null) return [];
     const { follow, followers } = plan.value;
@@ -102,7 +117,7 @@ export class Founder {
     }
   }
 
-  /** @returns true when nothing is left to do. */
+  /** Runs one iteration. @returns true when the bootstrap has finished. */
   async #turn(): Promise<boolean> {
     const member = this.#options.member();
     if (member === null) await this.#lookForCluster();
@@ -131,7 +146,11 @@ export class Founder {
     }
   }
 
-  /** The spec file names the archive. And a backup is recovered only on a host that belongs to no cluster, so none is formed without the file. */
+  /**
+   * Checks for evidence of an earlier cluster. No cluster is formed while the spec file cannot be read: the
+   * file names the archive to check, and a backup can only be recovered on a host that belongs to no cluster
+   * yet.
+   */
   async #formerCluster(): Promise<Hold | null> {
     const plan = await this.#readPlan();
     if (plan.ok) return this.#options.formerCluster(plan.value);
@@ -182,7 +201,11 @@ export class Founder {
     this.#tell("founding.not-let-in", problems.join("; "));
   }
 
-  /** @returns true when the cluster has data. An `initdb` that fails leaves none, and is tried again. */
+  /**
+   * Drives the initialization once this host is a member. An `initdb` that fails leaves no data, and is tried
+   * again.
+   * @returns true when the cluster has data.
+   */
   async #lookAfter(member: FoundMember): Promise<boolean> {
     const { consensus, selfId, status } = member;
     const { raft, observations } = consensus;
@@ -209,7 +232,10 @@ export class Founder {
     return false;
   }
 
-  /** So that `status` says the same on every host. Without a spec file only the leader asks, and the others cause no refusals. */
+  /**
+   * Copies the leader's reason for waiting, so that `guacamole status` shows the same on every host. Without
+   * a spec file the leader is not asked, so that the other members cause no refused requests.
+   */
   async #hearLeader({ consensus: { raft, state } }: FoundMember): Promise<void> {
     const plan = await this.#readPlan();
     if (!plan.ok) return this.#tell("founding.needs-a-person", plan.error);
@@ -297,7 +323,7 @@ export class Founder {
       : { kind: "refused", why: made.error.why };
   }
 
-  /** Reports the same state only once. */
+  /** Logs the reason for waiting, unless it is the same as the last one, and remembers it for `waitsFor`. */
   #tell(event: string, why: string): void {
     if (this.#told === why) return;
     this.#told = why;

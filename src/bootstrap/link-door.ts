@@ -1,4 +1,7 @@
-/** The first site's side of a link by the spec file: it answers the sites that its own copy of the file names, and only about links. */
+/**
+ * The primary site's side of a link that is set up by the spec file. It answers only questions about links,
+ * and only from the sites that this host's copy of the spec file names.
+ */
 import type { Result } from "../base/result.ts";
 import { decideLink } from "./decide-link.ts";
 import type { FounderOptions, SharingSite, SitePlan } from "./founder-options.ts";
@@ -9,25 +12,28 @@ import { sharedHashOf } from "./shared-hash.ts";
 
 const TOKEN_TTL_SECONDS = 600;
 
-/** It works only when it is asked. */
+/** Answers requests for a link token. It has no loop of its own. */
 export class LinkDoor {
   readonly #options: FounderOptions;
   readonly #waitsFor: () => string;
   readonly #emptySites = new Set<string>();
   #logged: string | null = null;
 
-  /** @param waitsFor why this host belongs to no cluster yet. */
+  /** @param waitsFor returns why this host belongs to no cluster yet. */
   constructor(options: FounderOptions, waitsFor: () => string) {
     this.#options = options;
     this.#waitsFor = waitsFor;
   }
 
-  /** Those that have asked this very cluster. A site asks only while all its members are empty. */
+  /**
+   * The sites that are known to have no data, because they have asked for a link with this cluster's current
+   * id. A site asks only while all its members are empty.
+   */
   get emptySites(): readonly string[] {
     return [...this.#emptySites];
   }
 
-  /** Null: the file has no site with the sender's secret. */
+  /** Answers an encrypted question. Returns null if the spec file has no site with the sender's secret. */
   async answer(asked: string, plan: Result<SitePlan | null, string>): Promise<string | null> {
     if (!plan.ok) this.#log("founding.file-not-read", plan.error);
     for (const follower of (plan.ok && plan.value?.followers) || []) {
@@ -71,7 +77,9 @@ export class LinkDoor {
     return { kind: "refused", why };
   }
 
-  /** The other site asks again and again. */
+  /**
+   * Logs a reason only when it changes, because the other site repeats its question until it gets a token.
+   */
   #log(event: string, why: string): void {
     if (this.#logged !== why) this.#options.log.warn(event, { why });
     this.#logged = why;

@@ -1,54 +1,71 @@
-/** The messages between hosts with the same secret that look for their cluster. */
+/** The messages that hosts with the same secret exchange during bootstrap, and their parsers. */
 import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
-/** What a host reports about itself. */
+/** What a host reports about itself during bootstrap. */
 export interface Presence {
-  /** The id of its process, new after each start. It shows that two addresses belong to the same host. */
+  /**
+   * The random id of the host's process, which is new after each start. It shows when two addresses lead to
+   * the same host.
+   */
   readonly instance: string;
   readonly name: string;
-  /** The name of its cluster, or of the cluster that it looks for. */
+  /** The name of the host's cluster, or of the cluster that the host is configured to join. */
   readonly clusterName: string;
+  /** Whether the host is empty, is entering a cluster, or is a member of one. */
   readonly standing: Standing;
-  /** Absent: it has no spec file, or is no member of a cluster without data. */
+  /** Absent if the host has no spec file, or is not a member of a cluster that has yet to be initialized. */
   readonly file?: FileNews;
 }
 
-/** What a member of a cluster without data knows through its spec file. */
+/** What a member of a cluster without data reports about its spec file. */
 export interface FileNews {
-  /** See `SitePlan`. Null: the file is wrong. */
+  /** The hash of the member's `SitePlan`, or null if the spec file is invalid. */
   readonly mark: string | null;
-  /** What is wrong with the file, or else what the member waits for. */
+  /** The error in the spec file, or else what the member is waiting for. */
   readonly says: string;
-  /** The sites that have told it that they have no data. */
+  /** The standby sites that have reported to this member that they have no data. */
   readonly emptySites: readonly string[];
 }
 
-/** A cluster without data asks for a link token, with the secret of its `follow`. */
+/**
+ * A request for a link token. A cluster without data sends it, encrypted with the secret of its `follow`
+ * section. `from` and `fromId` identify that cluster, and `to` is the name of the site to follow.
+ */
 export interface LinkQuestion {
   readonly kind: "link";
   readonly from: string;
   readonly fromId: string;
   readonly to: string;
-  /** The id from the last answer. It shows that the question is no copy of one to an earlier cluster. */
+  /**
+   * The cluster id from the other site's last answer, or null. It proves that the question is not a replay of
+   * one that was sent to an earlier cluster.
+   */
   readonly toId: string | null;
 }
 
 export type Standing =
   /**
-   * It has never belonged to a cluster. `appoints`: the host that it would let form one; null: none yet. `objection`: why it lets none, since
-   * the cluster may have existed before.
+   * The host has never belonged to a cluster. `appoints` is the `instance` of the host that it nominates to
+   * form one, or null if it nominates none yet. `objection` says why it nominates nobody, if the cluster may
+   * have existed before.
    */
   | { readonly kind: "empty"; readonly appoints: string | null; readonly objection?: string }
-  /** It is forming or joining, or it has just started and does not know its cluster's state yet. */
+  /**
+   * The host is forming or joining a cluster, or it has just started and does not know its cluster's state
+   * yet.
+   */
   | { readonly kind: "entering" }
-  /** `isInitialized`: the creation of PostgreSQL's data has begun. */
+  /**
+   * The host is a member of a cluster. `isInitialized` is true once the creation of PostgreSQL's data has
+   * started.
+   */
   | { readonly kind: "member"; readonly clusterId: string; readonly isInitialized: boolean };
 
 export type Question =
   | LinkQuestion
   | { readonly kind: "presence" }
-  /** An empty host asks a member for a join token. `address`: its own API. */
+  /** An empty host asks a member for a join token. `address` is the address of the empty host's API. */
   | {
       readonly kind: "join-token";
       readonly instance: string;
@@ -60,11 +77,17 @@ export type Answer =
   | { readonly kind: "presence"; readonly presence: Presence }
   | { readonly kind: "join-token"; readonly token: string }
   | { readonly kind: "link-token"; readonly token: string }
-  /** The site has no primary yet. `clusterId` null: the host belongs to no cluster. */
+  /**
+   * The site has no primary yet, so the question should be repeated. `clusterId` is null if the answering
+   * host belongs to no cluster.
+   */
   | { readonly kind: "link-later"; readonly why: string; readonly clusterId: string | null }
   | { readonly kind: "refused"; readonly why: string };
 
-/** The sender knows the secret, but may run another release. */
+/**
+ * Parses a decrypted question. It is validated because the sender knows the secret, but may run another
+ * release.
+ */
 export function parseQuestion(text: string): Result<Question, string> {
   const said = parseObject(text);
   if (said?.["kind"] === "presence") return ok({ kind: "presence" });

@@ -1,4 +1,7 @@
-/** Sends encrypted questions between hosts over the API, before they have certificates to trust. */
+/**
+ * Sends encrypted questions between hosts over the API, and answers them, before the hosts have certificates
+ * that they could trust.
+ */
 
 import { lookup } from "node:dns/promises";
 import { messageOf } from "../base/message-of.ts";
@@ -10,12 +13,16 @@ import type { Seal } from "./sealed.ts";
 
 const DEADLINE_MS = 5_000;
 const PATH = "/v1/members/meet";
-/** Labels for the encryption. The label of an answer includes its question, so an answer fits only that one. */
+/**
+ * The authenticated context with which questions are encrypted. The context of an answer is the encrypted
+ * question itself, so an answer is valid for only that question.
+ */
 const QUESTION = "question";
 
 /**
- * @param address host:port of an API. The error says why there is no answer. It ends a sentence that starts with the
- *   address.
+ * Sends a question to another host, and decrypts the answer. The error says why there is no answer, worded to
+ * follow the address in a sentence.
+ * @param address the host:port of the other host's API.
  */
 export async function askMember(
   seal: Seal,
@@ -28,7 +35,8 @@ export async function askMember(
     url: `https://${address}${PATH}?question=${asked}`,
     route,
     deadlineMs: DEADLINE_MS,
-    // The encryption proves who answers, so the certificate does not matter.
+    // The encryption with the shared secret authenticates the answering host, so the TLS certificate is not
+    // verified.
     tls: { rejectUnauthorized: false },
   });
   if (!answered.ok) return err(`nothing answers (${answered.error.why})`);
@@ -45,7 +53,7 @@ export async function askMember(
   return opened === null ? err("the host that answers has another [cluster] secret") : parseAnswer(opened);
 }
 
-/** Answers a question. Null: the sender's secret differs. */
+/** Decrypts a question, and returns the encrypted answer. Returns null if the sender has another secret. */
 export async function answerSealed(
   seal: Seal,
   asked: string,
@@ -61,9 +69,10 @@ export async function answerSealed(
 }
 
 /**
- * All addresses of a name. IPv6 addresses count only if there are no IPv4 ones, as for the host's own address.
+ * Resolves a host name to all its addresses. IPv6 addresses are used only if there are no IPv4 addresses,
+ * which is also the rule for the host's own address.
  *
- * @returns an error instead of an address if the name is unknown.
+ * @returns an error if the name cannot be resolved.
  */
 export async function resolveAddresses(
   host: string,

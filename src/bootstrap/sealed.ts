@@ -1,6 +1,7 @@
 /**
- * Encrypts text with the shared secret (AES-256-GCM): only hosts with the secret can read or write it. Before there
- * is a cluster no certificate proves who somebody is, so these messages do not rely on their connection.
+ * Encrypts and authenticates text with a shared secret (AES-256-GCM), so that only hosts with the secret can
+ * read or write it. Before a cluster exists, no certificate proves a host's identity, so these messages do
+ * not rely on the security of their connection.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
 
@@ -11,13 +12,21 @@ const TAG_BYTES = 16;
 export class Seal {
   readonly #key: Buffer;
 
-  /** @param purpose gives each use its own key, so that a link's secret opens no question between members. */
+  /**
+   * @param purpose gives each use its own key, so that the secret of a link between sites cannot decrypt a
+   * question between members. `founding` is the bootstrap.
+   */
   constructor(secret: string, purpose: "founding" | "link" = "founding") {
-    // Slow key derivation would not help: the secret is random, and the configuration refuses short ones.
+    // A slow key derivation would not help, because the secret is random and the configuration refuses short
+    // ones.
     this.#key = Buffer.from(hkdfSync("sha256", secret, "", `guacamole ${purpose}`, 32));
   }
 
-  /** @param context must be the same for decryption, but is not sent. So an answer fits only one question. */
+  /**
+   * Encrypts a text.
+   * @param context authenticated data that is not sent, and must be the same for decryption. It binds an
+   * answer to one question.
+   */
   close(text: string, context: string): string {
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv(ALGORITHM, this.#key, nonce).setAAD(Buffer.from(context));
@@ -25,7 +34,7 @@ export class Seal {
     return Buffer.concat([nonce, cipher.getAuthTag(), body]).toString("base64url");
   }
 
-  /** Null: another secret or context, or damaged text. */
+  /** Decrypts a text. Returns null if the secret or the context differs, or if the text is damaged. */
   open(sealed: string, context: string): string | null {
     const bytes = Buffer.from(sealed, "base64url");
     if (bytes.length < NONCE_BYTES + TAG_BYTES) return null;
@@ -38,7 +47,7 @@ export class Seal {
       const body = decipher.update(bytes.subarray(NONCE_BYTES + TAG_BYTES));
       return Buffer.concat([body, decipher.final()]).toString("utf8");
     } catch {
-      // The error has no further information.
+      // The error only says that authentication has failed, so it is dropped.
       return null;
     }
   }

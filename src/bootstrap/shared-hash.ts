@@ -1,7 +1,10 @@
 import { createHmac } from "node:crypto";
 import type { SharingSite } from "./founder-options.ts";
 
-/** By this the cluster state knows the secret of a link, whichever site follows with it. */
+/**
+ * Returns the hash under which the cluster state records a link's secret as used. The hash does not depend on
+ * which site uses the secret.
+ */
 export function sharedHashOf({ secret }: Pick<SharingSite, "secret">): string {
   return createHmac("sha256", secret).update("guacamole spent").digest("hex");
 }

@@ -1,11 +1,11 @@
-/** `[backup]` and `[postgres] backup-dir` of the host's file. */
+/** Reads `[backup]` and `[postgres] backup-dir` of the host's configuration file. */
 import { type HostTool, STANZA } from "../cluster/backup/backup-tool.ts";
 import type { Keys } from "./config-keys.ts";
 
 const REPOSITORY_MAX = 256;
 const OF_PGBACKREST = ["backup.stanza", "backup.program", "backup.config-file"];
 
-/** Null: the file names no tool. */
+/** Builds this host's backup tool. Returns null if the file configures none. */
 export function buildBackupTool(keys: Keys): HostTool | null {
   const pathOrNull = (key: string) => (keys.text(key) === null ? null : keys.path(key, ""));
   const [directory, walDirectory] = [pathOrNull("postgres.backup-dir"), pathOrNull("backup.wal-dir")];

@@ -7,7 +7,7 @@ import { type Environment, parseToml } from "./config.ts";
 
 const OTHERS = 0o077;
 
-/** The clusters that this user has named, with their tokens. */
+/** Reads the user's `clusters.toml`, which names clusters and may hold their tokens. */
 export function readClusters(environment: Environment): Result<ClustersFile, string> {
   const path = pathIn(environment);
   if (!existsSync(path)) return err(`${path} does not exist. Create it, with a section for each cluster`);

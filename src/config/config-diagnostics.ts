@@ -2,7 +2,10 @@
 
 import { hiddenCharacter } from "../base/plain-text.ts";
 
-/** The line of `section.key` (or of a key without a section, or of a section) in a TOML text, from 1. Null: not found. */
+/**
+ * Finds the line of `section.key`, of a key without a section, or of a section in a TOML text. Lines are
+ * numbered from 1. Returns null if no line matches.
+ */
 export function findKeyLine(text: string, key: string): number | null {
   const [first = "", second] = key.split(".");
   let section = "";
@@ -21,7 +24,10 @@ export function findKeyLine(text: string, key: string): number | null {
   return null;
 }
 
-/** Common mistakes in a line that is not TOML. */
+/**
+ * Returns a hint, with a leading colon, if a line of invalid TOML has a common mistake. Otherwise returns an
+ * empty text.
+ */
 export function hintFor(line: string): string {
   const hidden = hiddenCharacter(line);
   if (hidden !== null) return `: ${hidden} is in that line, type a plain space instead`;

@@ -11,14 +11,14 @@ import {
 } from "./config.ts";
 import { hostFacts } from "./host-facts.ts";
 
-/** Where a member's own file is looked for if nobody names one. */
+/** The member's configuration file if none is specified. */
 export const USUAL_CONFIG = "/etc/guacamole/guacamole.toml";
 
 /**
- * A member's own configuration, from its file and the environment. `configPath` null: none was named, and the usual one need
- * not be there.
+ * Loads a member's configuration from its file and the environment. If `configPath` is null, the default file
+ * is read, which need not exist.
  *
- * @returns everything that is wrong at once, one sentence each.
+ * @returns the configuration, or all errors at once, one sentence each.
  */
 export function loadMemberConfig(
   configPath: string | null,
@@ -29,13 +29,17 @@ export function loadMemberConfig(
   if (!text.ok) return err([text.error]);
   const config = parseMemberConfig(text.value, environment, { ...hostFacts(), keptName });
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
-  // What is said of a line is said of this file; the rest may be of the environment.
+  // An error that names a line is about the file, so it gets the file's path. Other errors may be about
+  // environment variables.
   return err(config.error.map((each) => (each.startsWith("line ") ? `${path}: ${each}` : each)));
 }
 
 const READABLE_BY_ALL = 0o004;
 
-/** Whoever reads the secret can become a member, and then has all data. */
+/**
+ * Adds a warning if every user of this host can read the cluster's secret in the file. Anyone who knows the
+ * secret can become a member, and then has all data.
+ */
 function withWarnings(config: MemberConfig, path: string, text: string): MemberConfig {
   const { founding, warnings } = config;
   const isInFile = founding !== null && text.includes(founding.secret);
@@ -45,9 +49,10 @@ function withWarnings(config: MemberConfig, path: string, text: string): MemberC
 }
 
 /**
- * The member's own directory. The rest of the file need not be valid.
+ * Reads the member's `data-dir` from a configuration file. The file's other keys need not be valid.
  *
- * @param configPath null: the usual file, if it can be used. A recovery must not depend on it.
+ * @param configPath if null, the default file is read, and ignored if it is unusable, because a recovery must
+ * not depend on that file.
  */
 export function dataDirIn(configPath: string | null, environment: Environment): Result<string, string> {
   if (configPath === null) {
@@ -60,7 +65,7 @@ export function dataDirIn(configPath: string | null, environment: Environment): 
   return directory.ok ? directory : err(`${configPath}: ${directory.error}`);
 }
 
-/** Of the API, where the member of this file has it. */
+/** Returns the path of the API's Unix socket of the member that this file configures. */
 export function socketPathIn(configPath: string, environment: Environment): Result<string, string> {
   const directory = dataDirIn(configPath, environment);
   return directory.ok ? ok(apiSocketPath(directory.value)) : directory;

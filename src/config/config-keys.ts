@@ -2,7 +2,10 @@ import type { HostPort } from "./host-port.ts";
 
 export type Kind = "string" | "integer" | "boolean" | "list";
 
-/** Every key there is, as `section.key`; sections have dots nowhere else. */
+/**
+ * All keys of the configuration file, with the types of their values. A key in a section is written
+ * `section.key`, and no name contains another dot.
+ */
 export const KEYS: Readonly<Record<string, Kind>> = {
   name: "string",
   "data-dir": "string",
@@ -82,7 +85,10 @@ export const SECTIONS = [
   ...new Set(Object.keys(KEYS).flatMap((key) => (key.includes(".") ? [key.split(".")[0] ?? ""] : []))),
 ];
 
-/** Reads the keys of a section. A problem is noted, so that one run names them all. */
+/**
+ * Typed access to the keys of the configuration. `fail` records a problem and does not throw, so that one run
+ * reports all problems.
+ */
 export interface Keys {
   text(key: string): string | null;
   number(key: string, fallback: number): number;

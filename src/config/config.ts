@@ -1,3 +1,10 @@
+/**
+ * Parses and validates a member's configuration: `guacamole.toml`, overridden by `GUACAMOLE_*` environment
+ * variables.
+ *
+ * The values of both sources are collected in one map, from which `build` creates a `MemberConfig`. An
+ * invalid value is recorded as a problem and parsing continues, so that the user gets all errors in one run.
+ */
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
@@ -31,101 +38,149 @@ import { buildNotify, type NotifyConfig } from "./notify-config.ts";
 import { buildFirstMode, buildPooler } from "./pooler-config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "./syslog-target.ts";
 
-/** What one member's own file says. What belongs to the cluster stands in the replicated spec, never here. */
+/**
+ * The configuration of one member. Cluster-wide settings are in the replicated spec, and never in a member's
+ * file.
+ */
 export interface MemberConfig {
   readonly name: string;
-  /** SQLite, certificates, sockets. Absolute. */
+  /** The absolute path of the directory for the member's SQLite database, certificates and sockets. */
   readonly dataDir: string;
-  /** How this member finds or forms its cluster by itself. Null: people say `form` or `join`. */
+  /**
+   * The settings for the bootstrap, in which this member finds or forms its cluster automatically. If null,
+   * an operator runs `form` or `join`.
+   */
   readonly founding: FoundingConfig | null;
   readonly api: Endpoint;
-  /** Where the API takes client certificates. Null: nowhere. */
+  /** The address on which the API accepts client certificates. Null if there is no such listener. */
   readonly certificateListen: HostPort | null;
-  /** Where health checks are answered without TLS. Null: nowhere. */
+  /** The address on which health checks are answered without TLS. Null if there is no such listener. */
   readonly healthListen: HostPort | null;
-  /** Shown by the API instead of one of the cluster's authority. Null: there is none. */
+  /**
+   * The certificate that the API presents instead of one from the cluster's CA. Null if none is configured.
+   */
   readonly apiCertificate: CertificateFiles | null;
   readonly peer: Endpoint;
-  /** Null on a witness: it has no PostgreSQL. */
+  /** Null on a witness, which has no PostgreSQL. */
   readonly postgres: PostgresConfig | null;
-  /** Null: this host has none. */
+  /** Null if this host runs no pooler. */
   readonly pooler: PoolerHost | null;
-  /** Absent: this host chooses no mode. */
+  /**
+   * The pool mode that the cluster gets if this host's pooler is its first. Absent if the file chooses no
+   * mode.
+   */
   readonly firstPoolMode?: PoolMode;
-  /** Null: it keeps nothing there. */
+  /** Null if the configuration names no Kubernetes Service or Secret. */
   readonly kubernetes: KubernetesConfig | null;
   readonly supervisorSocket: string;
   readonly watchdog: WatchdogConfig;
-  /** Null: there are none. */
+  /** Null if no hook for role changes, switchovers or failovers is configured. */
   readonly hooks: HooksConfig | null;
-  /** Null: this host names no receiver of notifications. */
+  /** Null if this host has no receiver of notifications. */
   readonly notify: NotifyConfig | null;
-  /** Where entries of the audit trail are sent. Null: nowhere. */
+  /** The syslog daemon to which the audit trail is sent. Null if none is configured. */
   readonly syslog: SyslogConfig | null;
   readonly tags: MemberTags;
   readonly balancing: Balancing;
-  /** How this host reaches the API of a linked site. */
+  /**
+   * Whether this host reaches the API of a linked site directly, or through the proxy that the environment
+   * names.
+   */
   readonly siteRoute: Route;
-  /** Not wrong, but worth a line in the log: environment variables that look like ours and are none. */
+  /**
+   * Problems that are logged but do not prevent a start, such as a `GUACAMOLE_*` variable that seems to be
+   * misspelled.
+   */
   readonly warnings: readonly string[];
-  /** Which value is not the file's, and why, as in `MemberStatus`. Absent: all are. */
+  /**
+   * A clause that says which setting of the file has no effect, and why. It is published in
+   * `MemberStatus.notInForce`. Absent if all settings are in effect.
+   */
   readonly notInForce?: string;
 }
 
-/** Where a member listens, and what it tells others to connect to. */
+/** The address on which a member listens, and the address that it advertises to others. */
 export interface Endpoint {
   readonly listen: HostPort;
-  /** host:port */
+  /** The address to which others connect, as host:port. */
   readonly advertise: string;
-  /** The file names no address: it is the first one of this host, which may be another one after the next boot. */
+  /**
+   * Set if the file names no address, so that `advertise` is this host's first address. That address may
+   * differ after the next boot.
+   */
   readonly isGuessed?: true;
 }
 
 export interface PostgresConfig extends Endpoint {
-  /** Null: to be found. */
+  /** The directory of PostgreSQL's programs. If null, the directory is detected automatically. */
   readonly binDir: string | null;
   readonly dataDir: string;
-  /** Null: this host makes no backups. */
+  /** Null if the file configures no backup tool for this host. */
   readonly backupTool: HostTool | null;
-  /** Null: rehearsals are made beside the data. */
+  /** The directory for restore tests. If null, they run beside the data directory. */
   readonly rehearsalDir: string | null;
   readonly socketDir: string;
-  /** Names and addresses besides its own under which clients reach it: of a load balancer, in DNS. */
+  /**
+   * Further names and addresses for the server's certificate, under which clients reach PostgreSQL, such as a
+   * load balancer's or a DNS alias.
+   */
   readonly certificateNames: readonly string[];
-  /** Absent: it has only certificates of the cluster's CA. */
+  /**
+   * The user's custom certificate and client CAs. If absent, PostgreSQL uses only certificates of the
+   * cluster's CA.
+   */
   readonly ownTls?: OwnTlsConfig;
   /** The system user that PostgreSQL runs as. */
   readonly user: string;
 }
 
-/** The device that resets a host which cannot end PostgreSQL before its lease does. */
+/**
+ * The watchdog device, which resets a host that cannot stop PostgreSQL before the primary's lease expires.
+ */
 export interface WatchdogConfig {
   readonly mode: WatchdogMode;
   readonly device: string;
 }
 
-/** Programs that are run at turns, with the rights of PostgreSQL's system user. */
+/** Programs that run when a role or the primary changes, with the rights of PostgreSQL's system user. */
 export interface HooksConfig {
-  /** Absolute; null: none. */
+  /**
+   * The program that runs when this member's role changes. Each hook is an absolute path, or null if it is
+   * not configured.
+   */
   readonly onRoleChange: string | null;
-  /** On the primary; one that fails refuses the switchover. */
+  /**
+   * The program that runs on the primary's host before a switchover. If the program fails, the switchover is
+   * refused.
+   */
   readonly beforeSwitchover: string | null;
-  /** On every host that names one, once it is over, whatever came of it. */
+  /**
+   * The program that runs after a switchover, whatever its outcome, on every host that configures the hook.
+   */
   readonly afterSwitchover: string | null;
-  /** The same after a change of the primary that was no switchover, once its successor takes writes. */
+  /**
+   * Like `afterSwitchover`, for a change of primary that was no switchover. The program runs once the
+   * successor accepts writes.
+   */
   readonly afterFailover: string | null;
-  /** For each attempt. */
+  /** The time limit for each attempt. */
   readonly timeoutMs: number;
-  /** How often one that fails is tried; what is asked before a switchover, once. */
+  /** How many times a failing hook is run in total. `beforeSwitchover` runs only once. */
   readonly attempts: number;
 }
 
-/** What the configuration falls back on, found out about this host by `hostFacts()`. */
+/** The facts about this host that serve as defaults for the configuration. `hostFacts()` collects them. */
 export interface HostFacts {
   readonly hostName: string;
-  /** The first address that others may reach, or null where there is only loopback. */
+  /**
+   * The host's first address that other hosts may reach. Null if it has only loopback and link-local
+   * addresses.
+   */
   readonly firstAddress: string | null;
-  /** The name that the member in this directory has in its cluster. Absent, or null: there is none. */
+  /**
+   * Returns the name that the member in this directory already has in its cluster, or null if it has none. If
+   * the function is absent, no name is looked up.
+   */
   readonly keptName?: (dataDir: string) => string | null;
 }
 
@@ -135,21 +190,26 @@ type Value = string | number | boolean | readonly string[];
 
 const DEFAULT_DATA_DIR = "/var/lib/guacamole";
 
-/** Variables of ours that are not of this file: the command line reads them. */
+/** The `GUACAMOLE_*` variables that are no configuration keys, such as those that the command line reads. */
 const OTHER_VARIABLES = [
   ...["TOKEN", "CA", "SOCKET", "ENDPOINT", "JOIN_TOKEN", "CONFIG"],
   ...["CLIENT_CERTIFICATE", "CLIENT_KEY", "STAND_IN", "STORE_KEY", "CLUSTER", "CLUSTERS"],
 ].map((each) => `GUACAMOLE_${each}`);
 
-/** `postgres.data-dir` is `GUACAMOLE_POSTGRES_DATA_DIR`. */
+/**
+ * Returns the environment variable that overrides a key: `GUACAMOLE_POSTGRES_DATA_DIR` for
+ * `postgres.data-dir`.
+ */
 export function environmentName(key: string): string {
   return `GUACAMOLE_${key.replace(/[.-]/g, "_").toUpperCase()}`;
 }
 
 /**
- * Reads a member's configuration: the text of `guacamole.toml` (empty where there is none), overridden by the environment.
+ * Parses a member's configuration from the text of `guacamole.toml`, which is empty if there is no file. The
+ * environment overrides the file.
  *
- * @returns everything that is wrong at once, one sentence each, with the line where it stands if that is known.
+ * @returns the configuration, or all errors at once: one sentence each, with its line number if that is
+ * known.
  */
 export function parseMemberConfig(
   text: string,
@@ -166,7 +226,7 @@ export function parseMemberConfig(
   return problems.length === 0 ? ok(config) : err(problems.map(shortened));
 }
 
-/** Only where the member keeps its things: for a command line that looks for the socket. */
+/** Reads only the member's `data-dir`, for commands that need the directory or the API's socket in it. */
 export function readDataDir(text: string, env: Environment): Result<string, string> {
   const tree = parseToml(text);
   if (!tree.ok) return tree;
@@ -175,7 +235,7 @@ export function readDataDir(text: string, env: Environment): Result<string, stri
   return value === plainValue(value) ? ok(value) : err(`data-dir ${AROUND}`);
 }
 
-/** The API's Unix socket. */
+/** Returns the path of the API's Unix socket. */
 export function apiSocketPath(dataDir: string): string {
   return `${dataDir}/api.sock`;
 }
@@ -184,11 +244,11 @@ type Tree = Readonly<Record<string, unknown>>;
 
 const FLAT = "write [section], and below it key = value";
 
-/** The error names the line. */
+/** Parses TOML. The error for invalid syntax names the line. */
 export function parseToml(text: string): Result<Tree, string> {
   try {
     const tree = parse(text, { maxDepth: DEPTH_MAX });
-    // The parser counts brackets and braces, but not the dots in a key.
+    // The parser's `maxDepth` limits nested brackets and braces, but not nesting by dotted keys.
     return isTooDeep(tree) ? err(`a key or its value ${TOO_DEEP}: ${FLAT}`) : ok(tree);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
@@ -202,7 +262,7 @@ export function parseToml(text: string): Result<Tree, string> {
 }
 
 function readFile(tree: Tree, text: string, values: Map<string, Value>, problems: string[]): void {
-  // The section alone switches it on.
+  // The `[pooler]` section enables the pooler even if it is empty.
   if (isTable(tree["pooler"])) values.set("pooler.enabled", true);
   for (const [name, value] of Object.entries(tree)) {
     if (!SECTIONS.includes(name)) readKey(name, value, text, values, problems);
@@ -266,7 +326,10 @@ function at(text: string, key: string): string {
   return line === null ? "" : `line ${line}: `;
 }
 
-/** @returns variables that begin like ours and are none. */
+/**
+ * Stores the values of the `GUACAMOLE_*` variables in `values`.
+ * @returns a warning for each unknown variable whose name resembles a known one.
+ */
 function readEnvironment(
   env: Environment,
   values: Map<string, Value>,
@@ -278,7 +341,8 @@ function readEnvironment(
     if (!name.startsWith("GUACAMOLE_") || text === undefined) continue;
     const entry = known.get(name);
     if (entry === undefined) {
-      // Kubernetes tells every pod about a service called guacamole in such variables.
+      // Kubernetes sets `…_SERVICE_…` and `…_PORT` variables in every pod for a Service that is named
+      // guacamole.
       const isForeign = OTHER_VARIABLES.includes(name) || /_(SERVICE|PORT)(_|$)/.test(name);
       const guess = isForeign ? null : nearest(name, [...known.keys()]);
       if (guess !== null) warnings.push(`unknown environment variable ${name}: did you mean ${guess}?`);
@@ -294,7 +358,7 @@ function readEnvironment(
 }
 
 function parseVariable(said: string, kind: Kind): Value | null {
-  // What is around a path is looked at where the path is read.
+  // A string is not trimmed yet, so that `Reader.path` can refuse a path with surrounding white space.
   if (kind === "string") return said;
   const text = plainValue(said);
   if (kind === "list") return text.split(",").flatMap((each) => (each.trim() === "" ? [] : [each.trim()]));
@@ -303,7 +367,10 @@ function parseVariable(said: string, kind: Kind): Value | null {
   return text === "false" || text === "0" ? false : null;
 }
 
-/** Typed access to what was read; notes what is wrong and goes on. */
+/**
+ * Typed access to the values from the file and the environment. An invalid value is recorded as a problem,
+ * and reading continues.
+ */
 class Reader {
   readonly #values: ReadonlyMap<string, Value>;
   readonly #problems: string[];
@@ -339,7 +406,10 @@ class Reader {
     return typeof value === "boolean" ? value : fallback;
   }
 
-  /** An absolute path without a slash at its end. */
+  /**
+   * Returns the key's value as an absolute path without a trailing slash, or `fallback` if the key is not
+   * set.
+   */
   path(key: string, fallback: string): string {
     const value = this.#values.get(key);
     if (typeof value !== "string") return fallback;
@@ -348,7 +418,7 @@ class Reader {
     return value.length > 1 ? value.replace(/\/+$/, "") : value;
   }
 
-  /** Null: it is not said, or was said wrongly. */
+  /** Returns null if the key is not set or its value is invalid. */
   hostPort(key: string, example: string): HostPort | null {
     const given = this.text(key);
     if (given === null) return null;
@@ -361,7 +431,7 @@ class Reader {
     const listenKey = `${section}.listen`;
     const advertiseKey = `${section}.advertise`;
     const given = this.text(advertiseKey);
-    // PostgreSQL opens "::" for IPv6 alone, so both kinds need its own word.
+    // PostgreSQL listens only on IPv6 with "::", so it needs "*" to listen on both IPv4 and IPv6.
     const both = section === "postgres" ? "*" : "[::]";
     const said =
       this.text(listenKey) ?? `${needsIpv6(given, firstAddress) ? both : "0.0.0.0"}:${defaultPort}`;
@@ -391,13 +461,19 @@ class Reader {
   }
 }
 
-/** A host name is not resolved for this, since the file must be readable without DNS. The host's own address stands in for it. */
+/**
+ * Checks whether the advertised address is an IPv6 address. A host name is not resolved, because the
+ * configuration must load without DNS. The host's first address is checked in its place.
+ */
 function needsIpv6(advertise: string | null, firstAddress: string | null): boolean {
   const host = parseHostPort(advertise ?? "")?.host ?? "";
   return (parseIpAddress(host) ?? parseIpAddress(firstAddress ?? ""))?.length === 16;
 }
 
-/** A folder may be called so, and then it is another one than the one that is meant. */
+/**
+ * A path with surrounding white space is refused, because it is a valid name of a different directory than
+ * the intended one.
+ */
 const AROUND =
   "starts or ends with a blank or a line break: remove it (environment files from Windows have such line ends)";
 
@@ -405,7 +481,10 @@ function noHostPort(said: string, example: string): string {
   return `must be host:port, for instance ${example}, and is '${said.slice(0, 80)}'`;
 }
 
-/** Where a key has its value from, as the beginning of a sentence. */
+/**
+ * Returns a function that gives the prefix "line N: " for an error about a key. The prefix is empty if the
+ * key's value comes from the environment.
+ */
 function placesIn(text: string, env: Environment): (key: string) => string {
   return (key) => (env[environmentName(key)] === undefined ? at(text, key) : "");
 }
@@ -461,7 +540,7 @@ function build(
 }
 
 const HOOK_SECONDS = 10;
-/** Whoever asks for a switchover waits for it. */
+/** The timeout of hooks is limited, because the caller of a switchover waits for `before-switchover`. */
 const HOOK_SECONDS_MAX = 20;
 const HOOK_ATTEMPTS = 3;
 const HOOK_ATTEMPTS_MAX = 10;
@@ -501,7 +580,10 @@ function buildSyslog(reader: Reader): SyslogConfig | null {
   return target === null || facility === undefined ? null : { target, facility, caFile };
 }
 
-/** What is not said stays absent: a member of an older release lets in only what it knows. */
+/**
+ * Builds the member's tags. An optional tag that is not set stays absent, because a member of an older
+ * release admits only tags that it knows.
+ */
 function buildTags(reader: Reader): MemberTags {
   const zone = reader.text("tags.zone");
   if (zone !== null && !ZONE.test(zone))
@@ -530,7 +612,10 @@ function buildWatchdog(reader: Reader): WatchdogConfig {
   return { mode: mode ?? "off", device: reader.path("watchdog.device", "/dev/watchdog") };
 }
 
-/** Beside PostgreSQL's data directory, where PostgreSQL's system user may write. */
+/**
+ * Returns the default path of the supervisor's socket. It is beside PostgreSQL's data directory, where
+ * PostgreSQL's system user may write.
+ */
 function supervisorSocketPath(dataDir: string, postgres: PostgresConfig | null): string {
   return postgres === null ? `${dataDir}/supervisor.sock` : defaultSocketPath(postgres.dataDir);
 }
@@ -602,7 +687,7 @@ function refuseSharedPorts(reader: Reader, listens: Readonly<Record<string, Host
         each.listen.port === listen.port &&
         (each.listen.host === listen.host || isWildcard(each.listen.host) || isWildcard(listen.host)),
     );
-    // Port 1 stands where a listen could not be read: that was said already.
+    // Port 1 is the placeholder for an invalid `listen` value, which has been reported already.
     if (other !== undefined && listen.port !== 1) {
       reader.fail(key, `uses port ${listen.port}, which '${other.key}' already uses`);
     }

@@ -1,24 +1,29 @@
-/** The keys of `guacamole.toml` that name the owner's certificates. */
+/** Reads the keys of `guacamole.toml` that name the user's custom certificates. */
 
-/** PEM, at absolute paths. */
+/** The absolute paths of a certificate and its private key, both in PEM. */
 export interface CertificateFiles {
-  /** The certificate first, then those that lead to its authority. */
+  /** The file has the certificate first, and then the chain that leads to its CA. */
   readonly certificateFile: string;
   readonly keyFile: string;
 }
 
-/** PEM, at absolute paths. */
+/** The absolute paths of the CAs for client certificates and of their revocation lists, both in PEM. */
 export interface ClientAuthorityFiles {
   readonly caFile: string;
-  /** Null: there are no revocation lists. */
+  /** Null if no revocation lists are configured. */
   readonly crlFile: string | null;
 }
 
-/** The owner's files for PostgreSQL's port. */
+/** The user's custom TLS files for PostgreSQL's port. */
 export interface OwnTlsConfig {
-  /** Null: PostgreSQL shows the member's certificate. */
+  /**
+   * The certificate that PostgreSQL presents to clients. If null, PostgreSQL presents the member's
+   * certificate.
+   */
   readonly shown: CertificateFiles | null;
-  /** Null: it trusts only the cluster's CA. */
+  /**
+   * The CAs that PostgreSQL trusts for client certificates. If null, PostgreSQL trusts only the cluster's CA.
+   */
   readonly clients: ClientAuthorityFiles | null;
 }
 
@@ -28,7 +33,7 @@ interface KeyReader {
   fail(key: string, sentence: string): void;
 }
 
-/** Null: the section has neither key. */
+/** Reads `certificate-file` and `key-file` of a section. Returns null if the section has neither key. */
 export function buildCertificateFiles(reader: KeyReader, section: string): CertificateFiles | null {
   const [certificateKey, keyKey] = [`${section}.certificate-file`, `${section}.key-file`] as const;
   const [hasCertificate, hasKey] = [reader.text(certificateKey) !== null, reader.text(keyKey) !== null];
@@ -38,7 +43,7 @@ export function buildCertificateFiles(reader: KeyReader, section: string): Certi
   return { certificateFile: reader.path(certificateKey, ""), keyFile: reader.path(keyKey, "") };
 }
 
-/** Absent where the file has none of the keys. */
+/** Reads the custom TLS files of `[postgres]`. The result is empty if none of their keys is set. */
 export function buildOwnTls(reader: KeyReader, dataDirectory: string): { readonly ownTls?: OwnTlsConfig } {
   const shown = buildCertificateFiles(reader, "postgres");
   const [caKey, crlKey] = ["postgres.client-ca-file", "postgres.client-crl-file"] as const;

@@ -1,12 +1,15 @@
-/** `init` and `[cluster]` of the host's file. */
+/** Reads the bootstrap settings of the host's configuration file: `init` and `[cluster]`. */
 import type { FoundingConfig } from "../bootstrap/founder-options.ts";
 import type { Keys } from "./config-keys.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "./host-port.ts";
 
-/** Shorter ones can be guessed from what was heard on the network. */
+/** A shorter secret could be guessed from captured network traffic. */
 const SECRET_LENGTH_MIN = 20;
 
-/** Null: people form the cluster. */
+/**
+ * Builds the bootstrap settings. Returns null unless `init` is "auto", because an operator forms the cluster
+ * then.
+ */
 export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | null {
   const init = reader.text("init") ?? "manual";
   const hasFile = reader.text("cluster.spec-file") !== null;
@@ -49,7 +52,7 @@ export function buildFounding(reader: Keys, apiPort: number): FoundingConfig | n
   return { clusterName, members, size: size === 0 ? members.length : size, secret, backup, ...file };
 }
 
-/** Another host's API, named with or without its port. Null: that is no host. */
+/** Parses the address of a host's API, with or without a port. Returns null if the text is no valid host. */
 function apiAt(named: string, usualPort: number): HostPort | null {
   return parseHostPort(named) ?? parseHostPort(formatHostPort({ host: named, port: usualPort }));
 }

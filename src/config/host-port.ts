@@ -1,4 +1,4 @@
-/** Addresses as people write them. */
+/** Parses and formats addresses in the form host:port. */
 import { parseIpNetwork } from "../base/ip-network.ts";
 
 export interface HostPort {
@@ -6,7 +6,10 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** `10.0.0.1:8008`, `m1.example:8008` (also with a dot after the name), `[::1]:8008`. Null for anything else. */
+/**
+ * Parses `10.0.0.1:8008`, `m1.example:8008` (also with a trailing dot after the name) or `[::1]:8008`.
+ * Returns null for any other text.
+ */
 export function parseHostPort(text: string): HostPort | null {
   const match = /^(?:\[([0-9A-Fa-f:.]+)\]|([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)\.?):([0-9]{1,5})$/.exec(
     text,
@@ -21,7 +24,7 @@ export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** A name in DNS, or an address. */
+/** Checks whether the text is a DNS name or an IP address. */
 export function isHostName(text: string): boolean {
   const isName = /^[a-z0-9_][a-z0-9_-]{0,62}(\.[a-z0-9_][a-z0-9_-]{0,62})*$/i.test(text);
   return (isName && text.length <= 253) || (!text.includes("/") && parseIpNetwork(text).ok);

@@ -1,20 +1,23 @@
-/** `[kubernetes]` of the host's file. */
+/** Reads `[kubernetes]` of the host's configuration file. */
 import type { Keys } from "./config-keys.ts";
 
 export interface KubernetesConfig {
   readonly podIp: string;
-  /** Each has an EndpointSlice of the same name. Null: there is none. */
+  /**
+   * The Service for the primary, or null if none is configured. This Service and `standbyService` each have
+   * an EndpointSlice of the same name.
+   */
   readonly primaryService: string | null;
   readonly standbyService: string | null;
-  /** The Secret with the spec and the number of members. Null: there is none. */
+  /** The name of the Secret that holds the desired spec and number of members. Null if none is configured. */
   readonly wantedSecret: string | null;
-  /** host:port */
+  /** The address of Kubernetes' API server, as host:port. */
   readonly apiAddress: string;
 }
 
 const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/;
 
-/** Null: it names nothing in Kubernetes. */
+/** Returns null if the configuration names no Service and no Secret. */
 export function buildKubernetes(
   keys: Keys,
   env: Readonly<Record<string, string | undefined>>,
@@ -42,7 +45,10 @@ export function buildKubernetes(
   return { podIp, primaryService, standbyService, wantedSecret, apiAddress: apiAddressIn(env) };
 }
 
-/** host:port, by the variables that every pod has. */
+/**
+ * Returns the address of Kubernetes' API server as host:port, from the environment variables that every pod
+ * has.
+ */
 export function apiAddressIn(env: Readonly<Record<string, string | undefined>>): string {
   const { KUBERNETES_SERVICE_HOST: host = "", KUBERNETES_SERVICE_PORT: port = "443" } = env;
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;

@@ -1,22 +1,24 @@
-/** `[notify]` and `[hooks] on-event` of the host's file. */
+/** Reads `[notify]` and `[hooks] on-event` of the host's configuration file. */
 import { EVENT_SENTENCES } from "../api/history/event-sentences.ts";
 import { type Choice, matchesName } from "../api/monitoring/notification.ts";
 import { nearest } from "../base/nearest.ts";
 import { SEVERITIES } from "../cluster/monitoring/warning-codes.ts";
 import type { Keys } from "./config-keys.ts";
 
-/** At least one of the receivers is there. */
+/**
+ * This host's receivers of notifications, and the filter for their events. At least one receiver is not null.
+ */
 export interface NotifyConfig extends Choice {
   readonly webhook: WebhookConfig | null;
   readonly hook: EventHookConfig | null;
 }
 
 export interface WebhookConfig {
-  /** Often a secret: it is in no message. */
+  /** The URL often contains a secret, so no message may include it. */
   readonly url: string;
-  /** Null: nothing is signed. */
+  /** The file with the secret that signs each request. If null, requests are not signed. */
   readonly secretFile: string | null;
-  /** Null: the usual CAs are trusted. */
+  /** The file with the CAs that verify the receiver. If null, the default CAs are trusted. */
   readonly caFile: string | null;
 }
 
@@ -27,7 +29,7 @@ export interface EventHookConfig {
 
 const URL_LENGTH_MAX = 2_000;
 
-/** Null: the file names no receiver. */
+/** Returns null if the file configures no receiver. */
 export function buildNotify(keys: Keys, hookTimeoutMs: number): NotifyConfig | null {
   const program = pathOrNull(keys, "hooks.on-event");
   const hook = program === null ? null : { program, timeoutMs: hookTimeoutMs };

@@ -1,8 +1,14 @@
-/** Finds paths of a host's file that a clone, a restore or a major upgrade would replace together with PostgreSQL's data. */
+/**
+ * Finds the paths in a host's configuration that lie inside PostgreSQL's data directory. A clone, a restore
+ * or a major upgrade would replace those files together with the data.
+ */
 import { join } from "node:path";
 import type { MemberConfig } from "./config.ts";
 
-/** The keys with such a path. Earlier releases accept these, so they are a warning; the other keys are refused. */
+/**
+ * Returns the keys whose paths lie inside PostgreSQL's data directory. Earlier releases accept that for the
+ * keys listed here, so they only cause a warning. For other keys the configuration is refused.
+ */
 export function keysInData({ apiCertificate, postgres }: MemberConfig): string[] {
   if (postgres === null) return [];
   const { backupTool } = postgres;

@@ -1,4 +1,4 @@
-/** `[pooler]` of the host's file. */
+/** Reads `[pooler]` of the host's configuration file. */
 import type { PoolerHost } from "../cluster/pooler/pooler.ts";
 import { POOL_MODES, type PoolMode } from "../cluster/pooler/pooler-spec.ts";
 import type { Keys } from "./config-keys.ts";
@@ -8,9 +8,10 @@ const DEFAULT_PORT = 6432;
 const KEYS = ["pooler.listen", "pooler.advertise", "pooler.program", "pooler.first-mode"];
 
 /**
- * The section alone is enough: then the pooler is reached like PostgreSQL, on another port.
+ * Builds this host's pooler settings, or returns null if it runs no pooler. An empty `[pooler]` section is
+ * enough: the pooler then uses PostgreSQL's addresses with another port.
  *
- * @param postgres null: a witness.
+ * @param postgres is null on a witness.
  */
 export function buildPooler(
   keys: Keys,
@@ -31,7 +32,10 @@ export function buildPooler(
   return { program, listen, advertise: formatHostPort(advertise) };
 }
 
-/** The mode that this host chooses if its pooler is the cluster's first. Null: none. */
+/**
+ * Returns the pool mode that the cluster gets if this host's pooler is its first. Returns null if the file
+ * chooses no mode.
+ */
 export function buildFirstMode(keys: Keys): PoolMode | null {
   const named = keys.text("pooler.first-mode");
   const mode = POOL_MODES.find((each) => each === named) ?? null;

@@ -2,19 +2,22 @@
 import { parseHostPort } from "./host-port.ts";
 
 export type SyslogTarget =
-  /** A datagram socket of this host. */
+  /** A Unix datagram socket on this host. */
   | { readonly kind: "unix"; readonly path: string }
   | { readonly kind: "udp" | "tcp" | "tls"; readonly host: string; readonly port: number };
 
 export interface SyslogConfig {
   readonly target: SyslogTarget;
-  /** The protocol's number. */
+  /** The facility's number in the syslog protocol. */
   readonly facility: number;
-  /** PEM of the CA that signed the certificate of a `tls` daemon. Null: the CAs that this program's runtime trusts. */
+  /**
+   * The PEM file of the CA that signed the certificate of a `tls` daemon. If null, the runtime's default CAs
+   * are trusted.
+   */
   readonly caFile: string | null;
 }
 
-/** RFC 5424, table 1: the ones for programs. */
+/** The syslog facilities that applications use, with their numbers from RFC 5424, table 1. */
 export const FACILITIES: Readonly<Record<string, number>> = {
   user: 1,
   daemon: 3,
@@ -24,10 +27,13 @@ export const FACILITIES: Readonly<Record<string, number>> = {
   ...Object.fromEntries(Array.from({ length: 8 }, (_, index) => [`local${index}`, 16 + index])),
 };
 
-/** The registered ports: RFC 5426, RFC 6587, RFC 5425. */
+/** The registered default ports, from RFC 5426, RFC 6587 and RFC 5425. */
 const PORTS = { udp: 514, tcp: 601, tls: 6514 } as const;
 
-/** `unix:/dev/log`, `udp://10.0.0.9:514`, `tcp://log.example:601`, `tls://log.example`. Null: anything else. */
+/**
+ * Parses `unix:/dev/log`, `udp://10.0.0.9:514`, `tcp://log.example:601` or `tls://log.example`. Returns null
+ * for any other text.
+ */
 export function parseSyslogTarget(text: string): SyslogTarget | null {
   const unix = /^unix:(\/[^\0]{1,106})$/.exec(text)?.[1];
   if (unix !== undefined) return { kind: "unix", path: unix };
@@ -37,7 +43,7 @@ export function parseSyslogTarget(text: string): SyslogTarget | null {
   return at === null ? null : { kind, ...at };
 }
 
-/** The address as written in the configuration file. */
+/** Formats the address in the syntax of the configuration file. */
 export function syslogTargetName(target: SyslogTarget): string {
   if (target.kind === "unix") return `unix:${target.path}`;
   const host = target.host.includes(":") ? `[${target.host}]` : target.host;

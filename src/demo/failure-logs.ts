@@ -1,4 +1,7 @@
-/** The logs of a demo that failed: the lines that say why, and a copy of them all that outlives the cluster. */
+/**
+ * Handles the logs of a demo that has failed: extracts the lines that show the cause, and copies all logs to
+ * a directory that outlives the cluster.
+ */
 
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -6,17 +9,20 @@ import type { LocalCluster, LocalMember } from "./local-cluster.ts";
 
 const LINES_SHOWN = 4;
 const LINE_LENGTH_MAX = 1_000;
-/** In guacamole's logs, as JSON and as text, and in PostgreSQL's. */
+/** Matches an error or a warning in guacamole's logs (JSON or text) and in PostgreSQL's log. */
 const TROUBLE = /"level":"(error|warn)"|\b(ERROR|WARN|FATAL|PANIC)\b|^(guacamole|error|panic)\b.*:/;
 const WARNING = /"level":"warn"|\bWARN\b/;
 
-/** The logs of a member, its supervisor and its PostgreSQL, as far as they exist. */
+/** Returns the paths of the existing logs of a member, its supervisor and its PostgreSQL. */
 export function logsOf({ logPath, dataDirectory }: LocalMember): readonly string[] {
   const beside = ["supervisor.log", "postgresql.log"].map((name) => join(`${dataDirectory}.guacamole`, name));
   return [logPath, ...beside].filter((path) => existsSync(path));
 }
 
-/** The last errors in a log. Warnings count only where there is none: each failure that the demo causes brings some. */
+/**
+ * Returns the last errors in a log. Warnings are returned only if the log has no error, because each failure
+ * that the demo causes on purpose produces warnings.
+ */
 export function tellingLines(log: string): readonly string[] {
   const troubles = log.split("\n").filter((line) => TROUBLE.test(line));
   const errors = troubles.filter((line) => !WARNING.test(line));
@@ -25,7 +31,10 @@ export function tellingLines(log: string): readonly string[] {
     .map((line) => line.slice(0, LINE_LENGTH_MAX));
 }
 
-/** For the terminal. It needs no room on the disk, whose lack may be the cause. */
+/**
+ * Formats the last errors of each log for the terminal. This needs no disk space, because a full disk may be
+ * why the demo failed.
+ */
 export function describeLogs({ members }: LocalCluster): string {
   return members
     .flatMap((member) =>
@@ -40,7 +49,11 @@ export function describeLogs({ members }: LocalCluster): string {
     .join("");
 }
 
-/** Copies all logs into a new directory beside the cluster's. @returns its path. @throws if they cannot be written. */
+/**
+ * Copies all logs into a new directory beside the cluster's directory.
+ * @returns the path of the new directory.
+ * @throws if the copies cannot be written.
+ */
 export function keepLogs({ root, members }: LocalCluster): string {
   const kept = `${root}-logs`;
   mkdirSync(kept, { mode: 0o700 });

@@ -1,6 +1,6 @@
 /**
- * Several members on this machine, each with its own processes, directories and ports, as on separate hosts: for the demo, the
- * end-to-end tests and the benchmark.
+ * Runs several members on this machine, each with separate processes, directories and ports, as if on
+ * separate hosts. The demo, the end-to-end tests and the benchmark use such clusters.
  */
 import {
   appendFileSync,
@@ -32,8 +32,8 @@ import {
 } from "./reachable.ts";
 
 /**
- * Free TCP ports on loopback, below 32768: a client that retries a port of the ephemeral range can connect to itself, and then the port
- * is in use.
+ * The range from which free TCP ports on loopback are chosen. It ends below the ephemeral range, which starts
+ * at 32768: a client that retries an ephemeral port can connect to itself, and the port is then in use.
  */
 const LOWEST = 10_000;
 const HIGHEST = 32_000;
@@ -45,19 +45,20 @@ export interface LocalClusterOptions {
   readonly binDirectory: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
+  /** Returns a random integer from `min` to `max`, with which ports are chosen. */
   readonly integer: (min: number, max: number) => number;
-  /** Beginning of the temporary directory's name. */
+  /** The prefix of the temporary directory's name. */
   readonly prefix: string;
-  /** The host of each member. Absent: all on loopback, with different ports. */
+  /** The host of each member. If absent, all members run on loopback, with different ports. */
   readonly hosts?: readonly MemberHost[];
-  /** The program of every member's pooler. Absent: there are no poolers. */
+  /** The path of PgBouncer for every member's pooler. If absent, the members have no poolers. */
   readonly pgbouncer?: string | undefined;
 }
 
-/** An address, and how to run commands where it exists. */
+/** The address of a member's host, and how to run commands on that host. */
 export interface MemberHost {
   readonly address: string;
-  /** A prefix that runs a command there. */
+  /** The words that are put before a command to run it on this host. */
   readonly enter: readonly string[];
 }
 
@@ -72,7 +73,7 @@ export interface LocalMember {
   readonly apiPort: number;
   readonly peerPort: number;
   readonly postgresPort: number;
-  /** Absent: it has no pooler. */
+  /** Absent if the member has no pooler. */
   poolerPort?: number;
   readonly api: ApiClient;
   process: Bun.Subprocess | null;
@@ -95,9 +96,9 @@ export class LocalCluster {
   readonly binDirectory: string;
 
   /**
-   * Creates directories and configurations; nothing runs yet.
+   * Creates the directories and configuration files, and starts no member.
    *
-   * @throws {Error} with what this host lacks and what to do. No files are left then.
+   * @throws {Error} with what this host lacks and what to do about it. No files remain then.
    */
   constructor(options: LocalClusterOptions) {
     this.#options = options;
@@ -124,14 +125,14 @@ export class LocalCluster {
     return found;
   }
 
-  /** From the member's next start on. */
+  /** Adds a pooler to the member's configuration file, which takes effect at the member's next start. */
   addPooler(member: LocalMember, port: number, program: string): void {
     const section = `[pooler]\nlisten = "${member.host.address}:${port}"\nprogram = ${JSON.stringify(program)}\n`;
     appendFileSync(member.configPath, `\n${section}`);
     member.poolerPort = port;
   }
 
-  /** Starts a member's own process (which starts its supervisor) and waits until its API answers. */
+  /** Starts the member's process, which starts its supervisor, and waits until its API answers. */
   async start(member: LocalMember): Promise<void> {
     const output = openSync(member.logPath, "a");
     const earlierBytes = fstatSync(output).size;
@@ -158,7 +159,7 @@ export class LocalCluster {
     });
   }
 
-  /** The first member forms, the others join. @returns the admin token. */
+  /** Forms the cluster on the first member, and has the other members join it. @returns the admin token. */
   async form(clusterName: string, switches: { readonly requireTls?: true } = {}): Promise<string> {
     const [first, ...others] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
@@ -189,18 +190,21 @@ export class LocalCluster {
     await this.#awaitOperation("PostgreSQL is initialised", first, begun.id, onProgress);
   }
 
-  /** Has the primary hand over, and waits until the operation has succeeded. */
+  /** Starts a switchover, and waits until the operation has succeeded. */
   async switchover(through: LocalMember): Promise<void> {
     const begun = await clientOf(through).post("/v1/switchover", { body: {} });
     await this.#awaitOperation("the switchover is over", through, begun.id, () => {});
   }
 
-  /** Only in that mode do clients keep their connections through a switchover. */
+  /**
+   * Sets the pool mode `transaction`, the only one in which clients keep their connections during a
+   * switchover.
+   */
   async chooseTransactionPooling(through: LocalMember): Promise<void> {
     await clientOf(through).patch("/v1/pooler", { body: { mode: "transaction" } });
   }
 
-  /** A link that signs in to this member's console. */
+  /** Creates a link that signs in to this member's console. */
   async consoleLink(member: LocalMember): Promise<string> {
     return (await clientOf(member).post("/v1/console/links", { takesKey: false })).url;
   }
@@ -220,12 +224,15 @@ export class LocalCluster {
     });
   }
 
-  /** The cluster's document from a member. Null if it does not answer. */
+  /** Fetches the cluster's document from a member. Returns null if the member does not answer. */
   async cluster(member: LocalMember): Promise<ClusterDocument | null> {
     return this.#status("cluster", member, clientOf(member).get("/v1/cluster", { deadlineMs: STATUS_MS }));
   }
 
-  /** The cluster's document from the first member that answers. */
+  /**
+   * Fetches the cluster's document from the first member that answers and knows a Raft leader. Returns null
+   * if no member does.
+   */
   async anyCluster(): Promise<ClusterDocument | null> {
     for (const member of this.members) {
       if (member.process === null) continue;
@@ -240,7 +247,7 @@ export class LocalCluster {
     return seen !== null && doAllStream(seen);
   }
 
-  /** Polls until `condition` is true. The error says what was waited for. */
+  /** Polls until `condition` is true. After `deadlineMs` it throws an error that names `what` was awaited. */
   async until(what: string, deadlineMs: number, condition: () => Promise<boolean>): Promise<void> {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + deadlineMs;
@@ -261,7 +268,7 @@ export class LocalCluster {
     }
   }
 
-  /** The supervisor of a member, by its command line. */
+  /** Finds a member's supervisor by its command line. */
   supervisorPid(member: LocalMember): number | null {
     const found = processes().find(
       ({ argv }) => argv.includes("supervise") && argv.includes(member.dataDirectory),
@@ -269,27 +276,30 @@ export class LocalCluster {
     return found?.pid ?? null;
   }
 
-  /** The PgBouncer of a member, by its working directory. */
+  /** Finds a member's PgBouncer by its working directory. */
   poolerPid(member: LocalMember): number | null {
     return processes().find(({ pid }) => workingDirectory(pid) === poolerDirectoryOf(member))?.pid ?? null;
   }
 
-  /** SIGKILL to the postmaster only. */
+  /** Sends SIGKILL to the postmaster only. */
   killPostmaster(member: LocalMember): void {
     const pid = this.postmasterPid(member);
     if (pid !== null) process.kill(pid, "SIGKILL");
   }
 
-  /** SIGKILL to the member's own process only: its supervisor and PostgreSQL continue. */
+  /** Sends SIGKILL to the member's process only. Its supervisor and PostgreSQL keep running. */
   async killMemberProcess(member: LocalMember): Promise<void> {
     member.process?.kill("SIGKILL");
     await member.process?.exited;
     member.process = null;
   }
 
-  /** SIGKILL to all processes of a member, like a power failure of its host. Resolves once they are gone. */
+  /**
+   * Sends SIGKILL to all processes of a member, like a power failure of its host. Resolves once they are
+   * gone.
+   */
   async killEverything(member: LocalMember): Promise<void> {
-    // The member first, because it would start a new supervisor.
+    // The member's process is killed first, because it would start a new supervisor.
     await this.killMemberProcess(member);
     const killed = new Set<number>();
     await this.until(`${member.name} is gone`, 10_000, async () => {
@@ -297,12 +307,16 @@ export class LocalCluster {
         killQuietly(pid, "SIGKILL");
         killed.add(pid);
       }
-      // As long as the system has a process of that number, PostgreSQL takes its lock files for those of a running server.
+      // Each PID must be gone from `/proc`. As long as the PID exists, even as a zombie, PostgreSQL treats
+      // its lock files as those of a running server.
       return [...killed].every((pid) => !existsSync(`/proc/${pid}`));
     });
   }
 
-  /** Stops all processes of a member, as if its host had frozen, until `thawEverything`. */
+  /**
+   * Suspends all processes of a member with SIGSTOP, as if its host had frozen, until `thawEverything` is
+   * called.
+   */
   freezeEverything(member: LocalMember): void {
     for (const pid of this.#allOf(member)) killQuietly(pid, "SIGSTOP");
   }
@@ -316,21 +330,25 @@ export class LocalCluster {
     return [...(own === undefined ? [] : [own]), ...this.#processesOf(member)];
   }
 
-  /** Its supervisor, PostgreSQL, its pooler, and all programs that work in its data directory, whatever their parents are now. */
+  /**
+   * Returns the PIDs of the member's supervisor, PostgreSQL and pooler, and of all programs that work in its
+   * data directory, whatever their parent processes are.
+   */
   #processesOf(member: LocalMember): readonly number[] {
     const data = member.dataDirectory;
     return processes()
       .filter(({ pid, argv }) => {
         const isOfData = argv.slice(1).some((argument) => argument.includes(data));
         const isOurs = argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
-        // Programs of another major work in the state directory, and their servers beside the data.
+        // Programs of another major version work in the state directory, and their servers in directories
+        // beside the data directory.
         const place = workingDirectory(pid) ?? "";
         return (isOfData && isOurs) || place === data || place.startsWith(`${data}.`);
       })
       .map(({ pid }) => pid);
   }
 
-  /** Ends everything and removes all files. */
+  /** Kills all processes of the cluster, and removes all its files. */
   async remove(): Promise<void> {
     for (const member of this.members) await this.killEverything(member);
     rmSync(this.root, { recursive: true, force: true });
@@ -344,7 +362,8 @@ export class LocalCluster {
     const socketDirectory = join(directory, "run");
     for (const each of [directory, place, socketDirectory]) {
       mkdirSync(each);
-      // Whatever the umask: PostgreSQL's user must pass through the first directory to reach its own two.
+      // The mode is set explicitly, whatever the umask, because PostgreSQL's system user must traverse the
+      // member's directory to reach the two that it owns.
       chmodSync(each, 0o755);
       if (each !== directory) chownSync(each, this.#user.uid, this.#user.gid);
     }
@@ -394,28 +413,31 @@ user = ${text(this.#user.name)}
     try {
       return await answer;
     } catch (error) {
-      // Not reachable (yet, or any more). The caller polls.
+      // The member is not reachable, or refuses the request. The caller polls again.
       if (error instanceof Error && error.name === "CliError") return null;
       throw new Error(`${what}: ${member.name} answered with something unexpected`, { cause: error });
     }
   }
 }
 
-/** Removes guacamole's variables of this process, so that members do not inherit them. */
+/**
+ * Returns the environment without the `GUACAMOLE_*` and `PG*` variables, so that members do not inherit those
+ * of this process.
+ */
 function cleanEnvironment(environment: Environment): Record<string, string> {
   return variablesOf(environment, (name) => !/^(GUACAMOLE_|PG)/.test(name));
 }
 
 export function isAlive(pid: number): boolean {
   try {
-    // A zombie has ended; only its parent has not noticed yet.
+    // A zombie is not alive: it has exited, and only waits for its parent to reap it.
     return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
   } catch {
     return false;
   }
 }
 
-/** Null if the process has ended, or belongs to another user. */
+/** Returns null if the process has exited, or belongs to another user. */
 function workingDirectory(pid: number): string | null {
   try {
     return readlinkSync(`/proc/${pid}/cwd`);
@@ -440,16 +462,17 @@ function processes(): readonly { readonly pid: number; readonly argv: readonly s
         const argv = readFileSync(`/proc/${name}/cmdline`, "utf8").split("\0");
         return [{ pid: Number(name), argv }];
       } catch {
-        // The process has ended meanwhile.
+        // The process has exited since `/proc` was listed.
         return [];
       }
     });
 }
 
-/** The primary accepts writes, and every other member streams from it. */
+/** Checks whether the primary accepts writes, and every other member streams on the primary's timeline. */
 export function doAllStream({ isWritable, members }: ClusterDocument): boolean {
   const primary = members.find(({ role }) => role === "primary");
-  // A standby that comes back first streams the end of an older timeline, and then connects again.
+  // The timeline is compared because a returning standby first streams the end of an older timeline, and then
+  // reconnects.
   return (
     isWritable &&
     members.every(
@@ -459,7 +482,7 @@ export function doAllStream({ isWritable, members }: ClusterDocument): boolean {
   );
 }
 
-/** @throws if no run of `count` free ports is found. */
+/** Finds `count` consecutive free ports. @throws if 100 attempts find none. */
 export function freePorts(count: number, integer: (min: number, max: number) => number): readonly number[] {
   for (let attempt = 0; attempt < 100; attempt += 1) {
     const first = integer(LOWEST, HIGHEST - count);

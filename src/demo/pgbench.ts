@@ -1,4 +1,7 @@
-/** Runs PostgreSQL's own pgbench. It ends when its server dies, and is started again on the new primary. */
+/**
+ * Runs PostgreSQL's pgbench as a load. pgbench exits when its server dies, and is then restarted on the new
+ * primary.
+ */
 
 import type { Clock } from "../base/clock.ts";
 import type { LedgerServer } from "../postgres/ledger-writer.ts";
@@ -15,7 +18,7 @@ export interface PgbenchOptions {
 }
 
 const CLIENTS = 2;
-/** Transactions per second: some load, but not too much for a small machine. */
+/** The rate is some load, but not too much for a small machine. */
 const RATE = 100;
 const RESTART_MS = 200;
 
@@ -44,7 +47,7 @@ export class Pgbench {
     await this.#running;
   }
 
-  /** For the live table. */
+  /** Describes the state of pgbench for the demo's live table. */
   describe(): string {
     return this.#starts <= 1 ? "runs" : `runs (started ${this.#starts} times)`;
   }

@@ -1,4 +1,7 @@
-/** The demo's first part, where there is a PgBouncer: a switchover while clients write through a pooler. */
+/**
+ * The demo's first part, which runs if PgBouncer is installed: a switchover while clients write through a
+ * pooler.
+ */
 import { randomBytes } from "node:crypto";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
@@ -20,16 +23,19 @@ export interface PooledSwitchover {
   readonly longestWaitMs: number;
   readonly acknowledged: number;
   readonly lost: number;
-  /** With which the clients have connected. */
+  /** The URI with which the clients have connected to the pooler. */
   readonly uri: string;
 }
 
 const CLIENTS = 4;
-/** Before the switchover, and again after it. */
+/** How many rows the clients write before the switchover, and again after it. */
 const ROWS = 200;
 const NAME = "pooled";
 
-/** The clients know one address: the pooler on the old primary's host. */
+/**
+ * Runs a switchover while clients write, and measures what they notice. The clients know only one address,
+ * that of the pooler on the old primary's host.
+ */
 export async function switchOverPooled({
   cluster,
   clock,
@@ -76,7 +82,7 @@ export async function switchOverPooled({
   }
 }
 
-/** One line. */
+/** Describes the result of the switchover in one line. */
 export function describePooled({ to, errors, longestWaitMs, acknowledged, lost }: PooledSwitchover): string {
   const rows = lost === 0 ? "" : `; ${lost} ACKNOWLEDGED ROWS ARE LOST`;
   return `${to} took over; ${errors} errors in ${acknowledged + errors} inserts; the longest wait was ${longestWaitMs} ms${rows}`;

@@ -1,16 +1,19 @@
-/** Which system user runs the PostgreSQL of members on this machine: PostgreSQL refuses root. */
+/**
+ * Chooses the system user that runs the PostgreSQL of a local cluster's members. PostgreSQL refuses to run as
+ * root.
+ */
 import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 import { findUser, type SystemUser } from "../system/system-user.ts";
 
 export type PostgresUser = SystemUser;
 
-/** For root: PostgreSQL's own system user if there is one, otherwise `nobody`. */
+/** The users that run PostgreSQL if this process runs as root, in order of preference. */
 const INSTEAD_OF_ROOT = ["postgres", "nobody"] as const;
 
 /**
- * This process's user, but never root.
+ * Returns this process's user, or one of `INSTEAD_OF_ROOT` if this process runs as root.
  *
- * @throws {Error} with what this host lacks, and what to do.
+ * @throws {Error} with what this host lacks, and what to do about it.
  */
 export function postgresUser(): PostgresUser {
   const uid = process.getuid?.() ?? 0;
@@ -32,13 +35,14 @@ export function postgresUser(): PostgresUser {
   );
 }
 
-/** Whether a command succeeds with the rights of this user only, even if this process runs as root. */
+/** Checks whether a command succeeds with only the rights of this user, even if this process runs as root. */
 export function succeedsAs(user: PostgresUser, command: readonly string[]): boolean {
   const identity = process.getuid?.() === 0 ? { user } : {};
   try {
     return runBlocking(command, { ...identity, directory: "/", deadlineMs: BRIEF_MS_MAX }).ok;
   } catch (error) {
-    // The user cannot reach or execute the program. That is an answer; other errors are thrown.
+    // `EACCES` means that the user cannot reach or execute the program, so the result is false. Other errors
+    // are thrown.
     if (error instanceof Error && "code" in error && error.code === "EACCES") return false;
     throw error;
   }

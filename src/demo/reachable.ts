@@ -1,6 +1,6 @@
 /**
- * Creates directories and copies programs so that PostgreSQL's system user can use them. That user cannot enter root's home,
- * directories that root created with `umask 077`, or a TMPDIR of root's.
+ * Creates directories and copies programs so that PostgreSQL's system user can use them. That user cannot
+ * enter root's home directory, directories that root created with `umask 077`, or a private TMPDIR of root.
  */
 
 import {
@@ -19,13 +19,16 @@ import { messageOf } from "../base/message-of.ts";
 import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 import { type PostgresUser, succeedsAs } from "./postgres-user.ts";
 
-/** The kernel's limit for the path of a Unix socket, minus the longest name that a member adds. */
+/**
+ * The longest possible path of the cluster's directory: the kernel's limit for the path of a Unix socket,
+ * minus the longest suffix that a member adds.
+ */
 const PLACE_BYTES_MAX = 107 - "/m10/postgres/data.guacamole/supervisor.sock".length;
 
 /**
- * Creates a new temporary directory that `user` can enter, in the first suitable one of `parents`.
+ * Creates a temporary directory that `user` can enter, in the first suitable one of `parents`.
  *
- * @param prefix of its name.
+ * @param prefix the prefix of the directory's name.
  * @throws {Error} with what is wrong with each parent.
  */
 export function makeReachablePlace(
@@ -63,7 +66,10 @@ function tryPlace(
   return { flaw: `not accessible to the user '${user.name}', who runs PostgreSQL` };
 }
 
-/** The program of `command` in a place where `user` can run it: the original, or a copy in `place`. */
+/**
+ * Returns a form of `command` that `user` can run: with the original program, or with a copy of the program
+ * in `place`.
+ */
 export function reachableCommand(
   user: PostgresUser,
   command: readonly string[],
@@ -81,14 +87,18 @@ export function reachableCommand(
   );
 }
 
-/** PostgreSQL's programs in a place where `user` can run them: the originals, or a copy of the whole installation in `place`. */
+/**
+ * Returns a directory with PostgreSQL's programs that `user` can run: the original, or that of a copy of the
+ * whole installation in `place`.
+ */
 export function reachableBinDirectory(user: PostgresUser, binDirectory: string, place: string): string {
   if (isThisProcess(user) || succeedsAs(user, [join(binDirectory, "postgres"), "--version"]))
     return binDirectory;
-  // If the directory is a link, the libraries are beside its target.
+  // If the directory is a symbolic link, the libraries are beside its target.
   const original = dirname(realpathSync(join(binDirectory, "postgres")));
   const copy = join(place, "postgresql");
-  // Only for that user: the directory may contain other programs than PostgreSQL's.
+  // The copy is opened only to that user's group, because the directory may contain other programs than
+  // PostgreSQL's.
   mkdirSync(copy, { mode: 0o700 });
   cpSync(dirname(original), copy, { recursive: true, dereference: true });
   openToOthers(copy);
@@ -102,7 +112,10 @@ export function reachableBinDirectory(user: PostgresUser, binDirectory: string, 
   );
 }
 
-/** PgBouncer in a place where `user` can run it: the original, or a copy in `place`, with the directory `lib` if one is beside it. */
+/**
+ * Returns a path of PgBouncer that `user` can run: the original, or a copy in `place`. A `lib` directory
+ * beside the program is copied, too.
+ */
 export function reachablePgBouncer(user: PostgresUser, program: string, place: string): string {
   if (isThisProcess(user) || succeedsAs(user, [program, "--version"])) return program;
   const [original, copy] = [realpathSync(program), join(place, "pgbouncer", "pgbouncer")];
@@ -123,7 +136,7 @@ function openToOthers(directory: string): void {
   if (!opened.ok) throw new Error(`${directory} cannot be opened to others: ${opened.error.message}`);
 }
 
-/** Programs that this process can run itself need no copy. */
+/** Checks whether this process runs as the user. Its programs need no copy then. */
 function isThisProcess({ uid }: PostgresUser): boolean {
   return process.getuid?.() === uid;
 }

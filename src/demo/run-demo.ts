@@ -1,4 +1,7 @@
-/** `guacamole demo`: a complete cluster on this machine, two failures, and a proof that nothing was lost. With PgBouncer, a switchover first. */
+/**
+ * `guacamole demo` runs a complete cluster on this machine, kills the primary twice under load, and verifies
+ * that no acknowledged row was lost. If PgBouncer is installed, it first shows a switchover.
+ */
 
 import { randomBytes, randomInt } from "node:crypto";
 import { join, resolve } from "node:path";
@@ -38,7 +41,11 @@ const REJOIN_MS_MAX = 120_000;
 const WITHOUT_POOLERS =
   "with PgBouncer 1.24 or later (--pgbouncer), this would also show a switchover that no client notices";
 
-/** @returns the exit code: 0 only if nothing was lost, no client of a pooler got an error, and all members stream at the end. */
+/**
+ * Runs the demo.
+ * @returns the exit code, which is 0 only if no row was lost, no client of a pooler got an error, and all
+ * members stream at the end.
+ */
 export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<number> {
   const installation = installationOf(options.binDir, ports.environment["PATH"] ?? "", null);
   if (!installation.ok) {
@@ -100,6 +107,7 @@ function showLogs(cluster: LocalCluster, terminal: Terminal): void {
 
 interface Failure {
   readonly title: string;
+  /** The longest time without an acknowledged write during the failover. */
   readonly gapMs: number;
   readonly from: string;
   readonly to: string;
@@ -359,7 +367,10 @@ class Demo {
     if (this.#ports.interrupted.aborted) throw new Error("interrupted");
   }
 
-  /** On a terminal a table that is redrawn; otherwise a line now and then. */
+  /**
+   * Shows the cluster's state: on a terminal as a table that is redrawn, otherwise, and with `--plain`, as a
+   * line every `REPORT_MS`.
+   */
   #draw(seen: ClusterDocument, what: string): void {
     const { terminal, clock } = this.#ports;
     const rate = this.#rate();
@@ -384,7 +395,7 @@ class Demo {
     this.#drawnLines = 0;
   }
 
-  /** Acknowledged rows in the last second. */
+  /** Returns the number of rows that were acknowledged in the last second. */
   #rate(): number {
     const sinceMs = this.#ports.clock.nowMs() - 1000;
     const rows = this.#ledger?.acknowledged ?? [];

@@ -1,4 +1,4 @@
-/** Files that exist completely or not at all, whatever happens during the write. */
+/** Writes, renames and removes files atomically, and in most functions also durably. */
 import {
   closeSync,
   existsSync,
@@ -16,16 +16,19 @@ import {
 import { open } from "node:fs/promises";
 import { dirname } from "node:path";
 
-/** The contents, or a function that writes them in pieces. */
+/** A file's contents, or a function that writes the contents in pieces. */
 export type Contents = string | ((write: (bytes: Uint8Array | string) => void) => void);
 
 /**
- * Writes a temporary file, syncs it, renames it, and syncs the directory. After a crash the file has the old contents or the new ones.
- * On return the new contents survive a power failure. On an error the old file stays, and no temporary file is left.
+ * Writes a temporary file, syncs it, renames it, and syncs the directory. After a crash the file has the old
+ * contents or the new ones. On return the new contents survive a power failure. If writing or renaming fails,
+ * the old file stays, and no temporary file remains.
  *
- * A file that root writes gets the owner of the directory. Otherwise a command with sudo could lock the member out of its own files.
+ * A file that root writes gets the owner of the directory. Otherwise a command with sudo could lock the
+ * member out of its files.
  *
- * It is synchronous on purpose: nothing else of this process happens between a check and the write that depends on it.
+ * The function is synchronous on purpose: no other code of this thread runs between a check and the write
+ * that depends on the check.
  */
 export function writeDurably(path: string, contents: Contents, mode = 0o600): void {
   const aside = `${path}.new`;
@@ -34,7 +37,7 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
     const file = openSync(aside, "wx", mode);
     try {
       giveToOwnerOf(dirname(path), file);
-      // Whatever the umask is.
+      // The umask may have cleared the permissions of group and others, so the mode is set explicitly.
       if ((mode & 0o077) !== 0) fchmodSync(file, mode);
       let size = 0;
       const write = (bytes: Uint8Array | string) => {
@@ -57,8 +60,8 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
 const BLOCK_BYTES = 4096;
 
 /**
- * Like `writeDurably`, but into space that `reserveRoom` has reserved, so it works on a full disk. The old file's space is then
- * reserved for the next contents.
+ * Like `writeDurably`, but writes into the space that `reserveRoom` has reserved, so it works on a full disk.
+ * The old file's space is freed, and the caller can reserve it for the next write.
  */
 export function writeReserved(path: string, contents: string, mode: number): void {
   const reserve = reserveOf(path);
@@ -77,7 +80,10 @@ export function writeReserved(path: string, contents: string, mode: number): voi
   syncDirectory(dirname(path));
 }
 
-/** Reserves space for the next contents of `path`, if there is any. It is not synced, because it holds nothing. */
+/**
+ * Reserves disk space for the next `writeReserved` of `path`, unless the disk is full. The reserve file is
+ * not synced, because it holds no data.
+ */
 export function reserveRoom(path: string, bytes: number, mode: number): void {
   const room = Buffer.alloc(Math.ceil((bytes + 1) / BLOCK_BYTES) * BLOCK_BYTES);
   const reserve = reserveOf(path);
@@ -85,7 +91,8 @@ export function reserveRoom(path: string, bytes: number, mode: number): void {
   try {
     writeFileSync(reserve, room, { mode });
   } catch (error) {
-    // If there is no space now, the next write tries again. It still has the space of the old file.
+    // A full disk is no error here. The caller tries again after its next write, which frees the space of the
+    // old file.
     if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
   }
 }
@@ -95,8 +102,8 @@ function reserveOf(path: string): string {
 }
 
 /**
- * Replaces a file atomically for its readers. It is not synced, so use it only for files that are written again after a crash of the
- * machine.
+ * Replaces a file atomically for its readers. The file is not synced, so use this only for files that are
+ * written again after a crash of the machine.
  */
 export function writeWhole(path: string, contents: string, mode: number): void {
   writeFileSync(`${path}.new`, contents, { mode });
@@ -104,16 +111,17 @@ export function writeWhole(path: string, contents: string, mode: number): void {
 }
 
 /**
- * As `writeWhole`, and syncs beside the caller's next steps. A power failure before that leaves the old contents, the new ones, or a damaged file.
+ * Like `writeWhole`, and then syncs the file in the background while the caller continues. A power failure
+ * before the sync leaves the old contents, the new ones, or a damaged file.
  *
- * @throws errors of the write. Those of the sync reject.
+ * @throws errors of the write, synchronously. Errors of the sync reject the returned promise.
  */
 export function writeThenSync(path: string, contents: string): Promise<void> {
   writeWhole(path, contents, 0o600);
   return syncPath(path).then(() => syncPath(dirname(path)));
 }
 
-/** Removes a file durably. It may be missing. */
+/** Removes a file durably. A missing file is no error. */
 export function removeDurably(path: string): void {
   rmSync(path, { force: true });
   syncDirectory(dirname(path));
@@ -126,13 +134,13 @@ export function renameDurably(from: string, to: string): void {
   if (dirname(from) !== dirname(to)) syncDirectory(dirname(from));
 }
 
-/** Makes a file or a directory survive a power failure, without holding up this process. */
+/** Syncs a file or a directory so that it survives a power failure, without blocking this thread. */
 export async function syncPath(path: string): Promise<void> {
   await using opened = await open(path, "r");
   await opened.sync();
 }
 
-/** Makes renamed, created and removed files of a directory survive a power failure. */
+/** Syncs a directory, so that the creation, renaming and removal of its files survive a power failure. */
 export function syncDirectory(path: string): void {
   const directory = openSync(path, "r");
   try {

@@ -1,6 +1,9 @@
 import { statSync } from "node:fs";
 
-/** Changes when one of these is written, replaced or given another mode, or a directory gets or loses an entry. It reads none of them. */
+/**
+ * Returns a fingerprint of the paths from `stat`, without reading their contents. The fingerprint changes
+ * when a file is written, replaced or given another mode, or when a directory gains or loses an entry.
+ */
 export function stampOf(paths: readonly string[]): string {
   let stamp = "";
   for (const path of paths) {

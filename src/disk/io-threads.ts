@@ -1,8 +1,10 @@
 /**
- * The runtime's pool for asynchronous calls to files, which all threads of a process share. Each call to a disk that hangs keeps one of its
- * threads, and a small machine gets only two. With none left, the test of a healthy disk would wait, too, and cause a failover.
+ * The environment variable that enlarges the runtime's thread pool for asynchronous file calls, which all
+ * threads of a process share.
  *
- * So each kind of work on the backups has one call under way at most, the test of a disk two, and this is more than all of them together.
- * A thread is started only when it is needed.
+ * Each call to a hanging disk occupies one thread of the pool, and by default a small machine gets only two.
+ * If no thread were free, the probe of a healthy disk would wait, too, and cause a failover. Therefore each
+ * kind of work on the backups has at most one call in progress, the probe of a disk has at most two, and the
+ * pool is larger than all of those together. A thread is started only when it is needed.
  */
 export const IO_THREADS = { UV_THREADPOOL_SIZE: "16" } as const;

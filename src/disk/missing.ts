@@ -1,17 +1,23 @@
-/** Files that may be gone at any moment: to ask first whether one exists would prove nothing. */
+/**
+ * Reads files that may be removed at any moment. The functions handle `ENOENT`, because checking for the file
+ * first would be a race.
+ */
 import { statSync } from "node:fs";
 
-/** Unlike `existsSync`, it does not take a file that cannot be looked at for a missing one. @throws errors of the file system. */
+/**
+ * Checks whether a file exists. Unlike `existsSync`, it does not report an inaccessible file as missing.
+ * @throws errors of the file system other than `ENOENT`.
+ */
 export function isPresent(path: string): boolean {
   return unlessMissingSync(() => statSync(path)) !== null;
 }
 
-/** Whether the error says that there is no such file. */
+/** Checks whether the error is `ENOENT`. */
 export function isMissing(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ENOENT";
 }
 
-/** Null: there is no such file. */
+/** Resolves with the result of `reading`, or with null if the file does not exist. */
 export function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {
   return reading.catch((error: unknown) => {
     if (isMissing(error)) return null;
@@ -19,7 +25,7 @@ export function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {
   });
 }
 
-/** Null: there is no such file. */
+/** Returns the result of `read`, or null if the file does not exist. */
 export function unlessMissingSync<T>(read: () => T): T | null {
   try {
     return read();

@@ -1,17 +1,23 @@
 import { readFileSync, realpathSync } from "node:fs";
 
-/** Whether something is mounted at this very directory, also where that is another directory of the same disk. */
+/**
+ * Checks whether this exact directory is a mount point. A bind mount of another directory on the same disk is
+ * detected, too.
+ */
 export function isMountPoint(directory: string): boolean {
   return mountPoints().has(realpathSync(directory));
 }
 
-/** What is mounted at a directory and below it. */
+/** Returns the mount points at a directory and below it. */
 export function mountPointsUnder(directory: string): readonly string[] {
   const place = realpathSync(directory);
   return [...mountPoints()].filter((point) => point === place || point.startsWith(`${place}/`));
 }
 
-/** Where the file system of a path is mounted. The path has no links in it, and the disk is not asked. */
+/**
+ * Returns the mount point of the file system that contains a path. The path must contain no symbolic links,
+ * because this function does not access the disk.
+ */
 export function mountPointOf(path: string): string {
   const above = [...mountPoints()].filter((point) => `${path}/`.startsWith(`${point}/`));
   return above.sort().at(-1) ?? "/";
@@ -21,7 +27,10 @@ function mountPoints(): ReadonlySet<string> {
   return mountPointsIn(readFileSync("/proc/self/mountinfo", "utf8"));
 }
 
-/** The fifth field of each line (`proc_pid_mountinfo(5)`), in which white space and backslashes stand as octal numbers. */
+/**
+ * Parses the mount points, which are the fifth field of each line (`proc_pid_mountinfo(5)`). White space and
+ * backslashes in that field are escaped as octal numbers.
+ */
 export function mountPointsIn(mountinfo: string): ReadonlySet<string> {
   const places = mountinfo.split("\n").flatMap((line) => line.split(" ")[4] ?? []);
   return new Set(

@@ -1,6 +1,7 @@
 /**
- * Files that root creates for another user, in directories where that user can create links. No function here follows a link, and owner
- * and mode are set on the open file, never by name.
+ * Creates files as root for another user, in directories where that user can create links. So that a link
+ * cannot redirect root, a file or directory that is created or changed is opened with `O_NOFOLLOW`, and its
+ * owner and mode are set on the open descriptor, never by path.
  */
 import { closeSync, constants, fchmodSync, fchownSync, fstatSync, mkdirSync, openSync } from "node:fs";
 
@@ -10,10 +11,10 @@ export interface Owner {
 }
 
 /**
- * Opens a file for appending, and creates it if it is missing.
+ * Opens a file for appending, and creates the file if it is missing.
  *
- * @param owner null: this process's own user.
- * @throws {Error} if it is a link.
+ * @param owner the user who gets the file. If null, the owner is not changed.
+ * @throws {Error} if the path is a symbolic link, or the file has further hard links.
  */
 export function openOwned(path: string, owner: Owner | null): number {
   const { O_APPEND, O_CREAT, O_NOFOLLOW, O_WRONLY } = constants;
@@ -27,7 +28,7 @@ export function openOwned(path: string, owner: Owner | null): number {
   return file;
 }
 
-/** Creates a directory with an owner, and its missing parents too. */
+/** Creates a directory with an owner and a mode. Missing parents are created, too, but get neither. */
 export function makeOwned(path: string, owner: Owner | null, mode: number): void {
   mkdirSync(path, { recursive: true });
   const directory = withoutLink(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
@@ -54,7 +55,7 @@ function withoutLink(path: string, flags: number): number {
     return openSync(path, flags, 0o600);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? error.code : null;
-    // A link in place of a directory is reported as an error.
+    // `open` reports a symbolic link as `ELOOP`, or as `ENOTDIR` if a directory was expected.
     if (code !== "ELOOP" && code !== "ENOTDIR") throw error;
     throw new Error(`${path} is a symbolic link, and is not followed: remove it`, { cause: error });
   }

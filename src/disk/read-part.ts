@@ -1,12 +1,15 @@
-/** Parts of files that another process may remove at any moment: to ask first whether one exists would prove nothing. */
+/**
+ * Reads the start or the end of a file that another process may remove at any moment. The functions handle a
+ * missing file, because checking for it first would be a race.
+ */
 import type { BunFile } from "bun";
 
-/** Null: there is no such file. */
+/** Reads the first `bytes` bytes of a file. Returns null if the file does not exist. */
 export function readHead(path: string, bytes: number): Promise<Buffer | null> {
   return read(Bun.file(path).slice(0, bytes));
 }
 
-/** Null: there is no such file. */
+/** Reads the last `bytes` bytes of a file. Returns null if the file does not exist. */
 export function readTail(path: string, bytes: number): Promise<Buffer | null> {
   const file = Bun.file(path);
   return read(file.slice(Math.max(0, file.size - bytes)));

@@ -1,38 +1,41 @@
-/** What files take on their disks, and what is free there. */
+/** Measures the disk space that files use, and the free space of their disks. */
 import { lstat, readdir, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { isMissing } from "./missing.ts";
 
-/** So many bytes are to be written in this directory. */
+/** The number of bytes that will be written in the directory `place`. */
 export interface Need {
   readonly place: string;
   readonly bytes: number;
 }
 
-/** What the files in a directory take on their disk. */
+/** Returns the disk space that the files in a directory and its subdirectories use. */
 export async function bytesIn(directory: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(directory, { withFileTypes: true })) {
-    // At the top of a file system, and only root may read it.
+    // `lost+found` is at the root of a file system, and only root may read it.
     if (entry.name === "lost+found") continue;
     const path = join(directory, entry.name);
     try {
       bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;
     } catch (error) {
-      // A server that runs removes files meanwhile.
+      // A running server may remove files during the scan.
       if (!isMissing(error)) throw error;
     }
   }
   return bytes;
 }
 
-/** For a user other than root. */
+/** Returns the free space that is available to a user other than root. */
 export async function freeBytesIn(directory: string): Promise<number> {
   const { bavail, bsize } = await statfs(directory);
   return bavail * bsize;
 }
 
-/** The first disk without room for the sum of its needs, named by the first of their places. Null: each has room. */
+/**
+ * Sums up the needs for each disk, and returns the first disk with too little free space, identified by the
+ * first of its directories in `needs`. Returns null if every disk has enough free space.
+ */
 export async function firstLack(
   needs: readonly Need[],
 ): Promise<(Need & { readonly freeBytes: number }) | null> {

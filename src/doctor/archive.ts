@@ -1,4 +1,7 @@
-/** The cluster's commands for the archive, as this host has them. They are judged by their text: a trial would leave files in the live archive. */
+/**
+ * Checks the cluster's commands for the WAL archive, as this host has recorded them. Only their text is
+ * analysed, because running them would leave files in the live archive.
+ */
 import { ok, type Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { isArchiveModeOn } from "../cluster/backup/archive-setting.ts";
@@ -21,7 +24,9 @@ const doubt = (detail: string, hint: string | null): HostFinding => ({
   hint,
 });
 
-/** The cluster's parameters, as this host's supervisor has kept them. */
+/**
+ * Reads the cluster's PostgreSQL parameters from the settings file that this host's supervisor has written.
+ */
 export function keptParameters({ dataDir }: PostgresConfig): Result<Parameters, string> {
   const kept = readJson(statePaths(dataDir).settingsFile);
   if (!kept.ok) return kept;

@@ -17,7 +17,10 @@ import { asSystemUser } from "../system/system-user.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "../system/write-access.ts";
 import { keptParameters } from "./archive.ts";
 
-/** Whether PostgreSQL's system user reaches the storage of backups. A member runs without it, so that is only a doubt. */
+/**
+ * Checks whether PostgreSQL's system user can access the backup storage. A member also runs without that
+ * access, so a failure is reported as `doubtful`, not as `wrong`.
+ */
 export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
   const kept = keptParameters(postgres);
   const tool = toolFor(postgres.backupTool, (kept.ok && kept.value["archive_command"]) || "");
@@ -55,12 +58,15 @@ function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaM
   }
 }
 
-/** Each of these alone makes pgBackRest's `expire` remove something. */
+/**
+ * The kinds of `repo-retention-*` options. Any one of them is enough to make pgBackRest's `expire` remove
+ * something.
+ */
 const RETENTIONS = ["full", "diff", "archive"];
-/** What PostgreSQL keeps in its data directory, without its logs. */
+/** Matches the paths in a data directory that hold PostgreSQL's data, which its logs do not. */
 const DATA = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
 
-/** The options of pgBackRest's own configuration that cost data. */
+/** Checks pgBackRest's configuration for options that lose data: `exclude` and the retention options. */
 function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly HostFinding[] {
   const doubt = (detail: string, hint: string | null) =>
     ({ subject: "backups", state: "doubtful", detail, hint }) as const;
@@ -70,7 +76,7 @@ function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly Ho
     RETENTIONS.map((kind) => [command, `repo-retention-${kind}`] as const),
   );
   for (const [command, option] of [["backup", "exclude"] as const, ...retentions]) {
-    // Its help says what is in force, from whichever file, section or variable.
+    // `pgbackrest help` shows an option's effective value, whichever file, section or variable sets it.
     const help = outputOf(pgbackrestCommand(tool, "help", command, option), postgres);
     if (!help.ok) return [doubt(`pgBackRest's ${option} is not known: ${help.error}`, null)];
     const value = currentIn(help.value, option === "exclude" ? null : repository);
@@ -91,7 +97,10 @@ function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly Ho
   return [...(excluded.length > 0 ? [lacking] : []), ...(retention.length > 0 ? [expiring] : [])];
 }
 
-/** The value in the help for one option. Newer releases have a line for each repository, and 2.45 shows only that of the first. */
+/**
+ * Extracts the current value from pgBackRest's help for one option. Newer releases print a line for each
+ * repository, and 2.45 prints only the value of the first repository.
+ */
 function currentIn(help: string, repository: string | null): string | null {
   const [, plain = "", lines = ""] = /^current:(.*)((?:\n {2}.*)*)/m.exec(help) ?? [];
   if (plain !== "") return repository === null || repository === "repo1" ? plain.trim() : null;

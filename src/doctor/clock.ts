@@ -1,7 +1,10 @@
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { isClockKept } from "../supervisor/process/libc.ts";
 
-/** Failovers use monotonic time. Certificates, expiries and the history do not. */
+/**
+ * Checks whether a time service synchronizes the wall clock. Failovers use monotonic time, but certificates,
+ * expiry times and the history depend on the wall clock.
+ */
 export function examineClock(isKept: boolean | null = isClockKept()): HostFinding {
   const subject = "clock";
   if (isKept === true)

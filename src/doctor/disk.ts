@@ -1,3 +1,7 @@
+/**
+ * Checks the file system of a directory for `guacamole doctor`: its type, its free space, and how long a sync
+ * takes.
+ */
 import { constants, open, statfs } from "node:fs/promises";
 import { renderBytes } from "../base/byte-size.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -6,34 +10,42 @@ import type { HostFinding } from "../cli/members/host-finding.ts";
 import { nearestExisting } from "../supervisor/parameters/machine.ts";
 import { systemClock } from "../system/system-clock.ts";
 
-/** The file system of a directory. */
+/** What was measured of a directory's file system. */
 export interface DiskFacts {
-  /** `statfs(2)`, `f_type`. */
+  /** The file system's type, as in `f_type` of `statfs(2)`. */
   readonly type: number;
   readonly freeBytes: number;
-  /** How long each small write took to reach the disk. Empty: the file system does not support files without a name. */
+  /**
+   * How long each small write took to reach the disk. Empty if the file system does not support `O_TMPFILE`.
+   */
   readonly syncsMs: readonly number[];
 }
 
 const SYNCS_MAX = 25;
-/** This is long enough to recognise a slow disk. */
+/** How long syncs are measured at most, which is long enough to recognise a slow disk. */
 const LOOK_MS = 1_000;
-/** A disk that takes longer for one write does not respond. */
+/** A disk is considered unresponsive if the measurement takes longer than this. */
 const ANSWER_MS_MAX = 30_000;
 const BLOCK = Buffer.alloc(4_096, "guacamole looks at this disk\n");
-/** A file without a name (`open(2)`) always disappears by itself. The number is the same on every supported architecture. */
+/**
+ * The flag of `open(2)` for an unnamed temporary file, which the kernel removes when it is closed. The number
+ * is the same on every supported architecture.
+ */
 const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
 
-/** Beyond this people notice the delay of changes. */
+/** If a sync takes longer than this, users notice the delay of their changes. */
 const SLOW_SYNC_MS = 10;
 const SCARCE_BYTES = 1024 ** 3;
-/** `statfs(2)`: file systems that are unsuitable for data. */
+/** The file systems that are unsuitable for data, by their `f_type` in `statfs(2)`, each with the reason. */
 const UNFIT: ReadonlyMap<number, string> = new Map([
   [0x01021994, "it is memory (tmpfs), which is lost when this host restarts"],
   [0x6969, "it is a network file system (NFS), where locks and syncs may not be reliable"],
 ]);
 
-/** The file system of a directory, or of its future parent. */
+/**
+ * Checks the file system of a directory. If the directory does not exist yet, its nearest existing ancestor
+ * is checked.
+ */
 export async function examineDisk(subject: string, directory: string): Promise<HostFinding> {
   const standing = nearestExisting(directory);
   try {
@@ -50,7 +62,7 @@ export async function examineDisk(subject: string, directory: string): Promise<H
   }
 }
 
-/** Judges these facts. Pure. */
+/** Turns the measurements into a finding. The function does no I/O. */
 export function judgeDisk(directory: string, facts: DiskFacts): Omit<HostFinding, "subject"> {
   const { type, freeBytes, syncsMs } = facts;
   const sorted = syncsMs.toSorted((a, b) => a - b);
@@ -73,7 +85,7 @@ export function judgeDisk(directory: string, facts: DiskFacts): Omit<HostFinding
 
 async function timeSyncs(directory: string): Promise<readonly number[]> {
   const file = await open(directory, O_TMPFILE | constants.O_RDWR, 0o600).catch((error: unknown) => {
-    // Some file systems do not support such files.
+    // Some file systems do not support `O_TMPFILE`.
     if (error instanceof Error && "code" in error && NO_TMPFILE.has(error.code)) return null;
     throw error;
   });

@@ -1,6 +1,6 @@
 /**
- * `guacamole doctor`: whether a member will work on this host. It changes nothing. Checks that need no configuration also run without
- * one.
+ * `guacamole doctor` checks whether a member will work on this host, and changes nothing. The checks that
+ * need no configuration also run if there is none.
  */
 
 import { existsSync } from "node:fs";
@@ -29,7 +29,10 @@ import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
 import { examineSpecFile } from "./spec-file.ts";
 
-/** @param configPath null: none was named. */
+/**
+ * Runs all checks, and returns their findings.
+ * @param configPath the configuration file, or null for the default one.
+ */
 export async function examineHost(
   configPath: string | null,
   environment: Environment,
@@ -73,14 +76,20 @@ export async function examineHost(
   ];
 }
 
-/** What the running server makes of a changed file. */
+/**
+ * Checks whether the configuration file has changes that cannot be applied to the running PostgreSQL, or that
+ * would break its next restart.
+ */
 function examineChanges(config: MemberConfig): readonly HostFinding[] {
   const running = config.postgres && findServer(config.postgres.dataDir);
   const detail = whyServerIsLost(config) ?? (running && whyNotMoved(config.postgres, running.place));
   return detail === null ? [] : [{ subject: "configuration", state: "wrong", detail, hint: null }];
 }
 
-/** PostgreSQL's programs, port, pooler and backups are in another container, and cannot be seen from here. */
+/**
+ * Runs the checks for a member whose PostgreSQL is in another container. PostgreSQL's programs, port, pooler
+ * and backups cannot be checked from the member's container.
+ */
 async function examineSidecar(config: MemberConfig): Promise<readonly HostFinding[]> {
   return [
     await examineSupervisor(config.supervisorSocket),

@@ -1,4 +1,7 @@
-/** Checks the files and programs in a member's configuration: whether `run` will be able to use them. */
+/**
+ * Checks whether `guacamole run` will be able to use the files and programs that a member's configuration
+ * names.
+ */
 
 import { existsSync } from "node:fs";
 import { listProblems } from "../agent/identity/own-tls-problems.ts";
@@ -23,7 +26,7 @@ import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 
 const DAY_MS = 86_400_000;
-/** How long before its expiry a certificate is mentioned. */
+/** How long before its expiry a certificate is reported as `doubtful`. */
 const ENDS_SOON_MS = 14 * DAY_MS;
 
 export function examineFiles(
@@ -43,7 +46,10 @@ export function examineFiles(
   ];
 }
 
-/** Files that a member of a cluster cannot start without. */
+/**
+ * Checks the files that a member of a cluster needs to start: its identity, the key of its database, and its
+ * certificate.
+ */
 function examineOwn(dataDir: string): readonly HostFinding[] {
   const subject = "member's files";
   const { database, marker } = storePaths(dataDir);
@@ -96,7 +102,10 @@ function examineCertificate(
   return { subject, state: isSoon ? "doubtful" : "good", detail, hint };
 }
 
-/** Without it a member works, but its audit trail does not arrive. */
+/**
+ * Checks the CA file for syslog over TLS. A member works without that file, but cannot deliver its audit
+ * trail.
+ */
 function examineAuthority(caFile: string): HostFinding {
   const subject = "syslog's authority";
   const text = readTextFile(caFile);
@@ -111,7 +120,7 @@ function examineAuthority(caFile: string): HostFinding {
   };
 }
 
-/** They run as PostgreSQL's system user. */
+/** Checks whether PostgreSQL's system user, as whom the hooks run, can execute each hook. */
 function examineHooks(hooks: HooksConfig, user: string): readonly HostFinding[] {
   const { onRoleChange, beforeSwitchover, afterSwitchover, afterFailover } = hooks;
   const programs = [...new Set([onRoleChange, beforeSwitchover, afterSwitchover, afterFailover])];
@@ -139,7 +148,7 @@ function examineWebhook(config: WebhookConfig): HostFinding {
   return { subject, state: "good", detail, hint: "'guacamole notify test' sends a test notification." };
 }
 
-/** As a sentence. Null: it can be run. */
+/** Returns a sentence on why the user cannot execute the program, or null if the user can. */
 export function whyNotRun(program: string, user: string): string | null {
   if (!existsSync(program)) return `there is no ${program}`;
   const command = asSystemUser(user, ["test", "-f", program, "-a", "-x", program]);

@@ -9,7 +9,11 @@ import { findFormerWays } from "../supervisor/former-service/closing.ts";
 import { debiansReach } from "../supervisor/former-service/debians-reach.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 
-/** What else would start or delete the cluster's data on this host. Before a takeover, its plan says that. */
+/**
+ * Checks for anything besides guacamole that would start PostgreSQL on the cluster's data on this host, or
+ * delete that data. Data that is not adopted yet is skipped, because the plan of the adoption reports the
+ * same.
+ */
 export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<readonly HostFinding[]> {
   const doubt = (detail: string, hint: string | null): HostFinding => ({
     subject: "former service",

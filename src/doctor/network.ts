@@ -1,3 +1,4 @@
+/** Checks a member's ports, its advertised addresses and its supervisor's socket for `guacamole doctor`. */
 import { lookup } from "node:dns/promises";
 import { BESIDE_PATRONI } from "../api/server/listen-api.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
@@ -11,7 +12,7 @@ import { tryPort } from "../host/try-port.ts";
 import { allPostgresIn, directoryId } from "../system/own-processes.ts";
 import { systemClock } from "../system/system-clock.ts";
 
-/** Whether the member and its PostgreSQL could listen where they are told to. */
+/** Checks whether the member and its PostgreSQL could listen on their configured addresses. */
 export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {
   const { api, peer, postgres, certificateListen, healthListen, dataDir } = config;
   const isAwaited = awaitsHealthPort(config);
@@ -21,10 +22,11 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
     ["api.certificate-listen", certificateListen],
     ["api.health-listen", isAwaited ? null : healthListen],
   ];
-  // Whoever runs here already has them.
+  // A running member or PostgreSQL already uses its ports, so those ports are not tested.
   const isMemberUp = await answers(apiSocketPath(dataDir));
   const isPostgresUp = postgres !== null && runsPostgres(postgres.dataDir);
-  // The supervisor answers health checks for a member that is gone, and hands these back.
+  // While the member is down, the supervisor answers health checks on some of its ports. The supervisor hands
+  // those ports back, so they are not tested either.
   const shared = isMemberUp ? [] : await sharedPorts(config.supervisorSocket, systemClock);
   const wanted = [
     ...(isMemberUp ? [] : ofMember.filter(([, listen]) => !shared.includes(listen?.port ?? 0))),
@@ -57,7 +59,10 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
   return [{ subject, state: "good", detail, hint: null }];
 }
 
-/** Of a member that lacks PostgreSQL's programs, and waits for another container. */
+/**
+ * Checks whether the supervisor listens, for a member that lacks PostgreSQL's programs and waits for another
+ * container.
+ */
 export async function examineSupervisor(socket: string): Promise<HostFinding> {
   const subject = "PostgreSQL";
   if (await answers(socket)) {
@@ -74,7 +79,7 @@ function portsOf(listens: readonly (HostPort | null)[]): string {
   return listens.flatMap((listen) => (listen === null ? [] : [listen.port])).join(", ");
 }
 
-/** Whether others can make something of the addresses that they are told. */
+/** Checks whether other hosts are likely to reach this one at its advertised addresses. */
 export async function examineAddresses({
   api,
   peer,
@@ -136,7 +141,7 @@ async function addressesOf(host: string): Promise<readonly string[]> {
   try {
     return (await lookup(host, { all: true })).map(({ address }) => address);
   } catch {
-    // For whatever reason: nobody can connect to it.
+    // Whatever the error is, the name is treated as unresolvable.
     return [];
   }
 }
@@ -155,26 +160,27 @@ const WHY: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: "is not an address of this host",
 };
 
-/** Null: somebody could listen there now. */
+/** Returns why the address cannot be listened on now, or null if it can. */
 export function whyNotListen(listen: HostPort): string | null {
   const refused = tryPort(listen);
   return refused === null ? null : (WHY[refused.code] ?? `cannot be listened on: ${refused.why}`);
 }
 
-/** One on data that is no cluster's is another program, which has the port. */
+/** Checks whether a PostgreSQL process runs in the data directory. */
 function runsPostgres(dataDir: string): boolean {
   const directory = directoryId(dataDir);
   return directory !== null && allPostgresIn(directory).length > 0;
 }
 
-/** Whether somebody listens on a Unix socket. */
+/** Checks whether a connection to the Unix socket succeeds. */
 async function answers(unix: string): Promise<boolean> {
   try {
     const socket = await Bun.connect({ unix, socket: { data() {} } });
     socket.end();
     return true;
   } catch {
-    // Nobody does, or nobody lets us: the ports tell.
+    // No process listens, or this user may not connect. The test of the ports then shows whether they are in
+    // use.
     return false;
   }
 }

@@ -1,4 +1,4 @@
-/** Checks what PgBouncer needs of a host with `[pooler]`. */
+/** Checks whether a host with `[pooler]` has what PgBouncer needs. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
@@ -15,12 +15,18 @@ import { statePaths } from "../supervisor/state-directory.ts";
 import { whyNotRun } from "./files.ts";
 import { whyNotListen } from "./network.ts";
 
-/** Before it, a client without a login can make PgBouncer crash or hang. */
+/** In releases of PgBouncer before this one, an unauthenticated client can make it crash or hang. */
 const MENDED = "1.26.1";
-/** PgBouncer's own files and sockets, and the server connections of some pools. */
+/**
+ * The open files that PgBouncer needs besides client connections: its own files and sockets, and the server
+ * connections of some pools.
+ */
 const FILES_BESIDE_CLIENTS = 200;
 
-/** @param path where programs are looked for. */
+/**
+ * Checks PgBouncer's program, its port and its limit on open files.
+ * @param path the `PATH` in which PgBouncer is searched for.
+ */
 export async function examinePooler(
   host: PoolerHost,
   { dataDir, user }: PostgresConfig,
@@ -66,7 +72,11 @@ function examinePort({ listen }: PoolerHost, isOwn: boolean): HostFinding {
   return { subject, state: "wrong", detail, hint: listen.port === 6432 ? hint : null };
 }
 
-/** @param pid null: none runs. Then this process's limit and the default stand in, because the cluster is not asked. */
+/**
+ * Compares the limit on open files with `max_client_conn`.
+ * @param pid PgBouncer's PID, or null if it does not run. This process's limit and the default number of
+ * clients are used then, because `doctor` does not query the cluster.
+ */
 function examineOpenFiles(directory: string, pid: number | null): HostFinding {
   const subject = "pooler's open files";
   try {
@@ -79,7 +89,7 @@ function examineOpenFiles(directory: string, pid: number | null): HostFinding {
   }
 }
 
-/** Pure. */
+/** Turns the limit on open files and the number of clients into a finding. The function does no I/O. */
 export function judgeOpenFiles(
   limit: number,
   clients: number,

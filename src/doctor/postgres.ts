@@ -1,3 +1,4 @@
+/** Checks PostgreSQL's programs, its data directory and the watchdog device for `guacamole doctor`. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Result } from "../base/result.ts";
@@ -23,7 +24,10 @@ export function examinePrograms(installation: Result<Installation, string>): Hos
   return { subject, state: "doubtful", detail: `${detail}: ${untested}`, hint: UNTESTED_HINT };
 }
 
-/** What is in the data directory, and whether PostgreSQL's system user may put one into its place. */
+/**
+ * Checks the contents of the data directory, and whether PostgreSQL's system user may create or replace that
+ * directory.
+ */
 export function examineData(
   { dataDir, user }: PostgresConfig,
   installation: Result<Installation, string>,
@@ -31,9 +35,11 @@ export function examineData(
   const subject = "PostgreSQL's data";
   const { stateDirectory, dataDirectory } = statePaths(dataDir);
   const parent = nearestExisting(dirname(stateDirectory));
-  // What is not there yet root makes, for that user.
+  // A member that runs as root creates a missing parent directory for PostgreSQL's system user, so the
+  // nearest existing ancestor need not be writable.
   const isMade = process.getuid?.() === 0 && parent !== dirname(stateDirectory);
-  // Where the data directory is a link, what it leads to is replaced, and not the link.
+  // If the data directory is a symbolic link, a clone replaces its target, so the target's parent must be
+  // writable, too.
   const beside = dataDirectory === dataDir ? null : dirname(dataDirectory);
   const flaw = whyNotWritable(isMade ? null : parent, user) ?? whyNotWritable(beside, user);
   if (flaw !== null) {
@@ -43,9 +49,10 @@ export function examineData(
   const contents = inspectDataDirectory(dataDir, installation.ok ? installation.value.major : 0);
   const directory = directoryId(dataDir);
   const [running] = directory === null ? [] : allPostgresIn(directory);
-  // Without programs nothing is known of whose version it should be: that is said of them.
+  // Without PostgreSQL's programs the expected major version is unknown, so the data is not judged.
+  // `examinePrograms` reports the missing programs.
   if (contents.kind === "foreign" && installation.ok) {
-    // Its programs are missing, and nothing is wrong with the data.
+    // The programs of the data's major version are missing. Nothing is wrong with the data itself.
     if (contents.isOfOtherMajor === true)
       return { subject, state: "wrong", detail: contents.detail, hint: null };
     if (running === undefined)
@@ -66,7 +73,10 @@ export function examineData(
   return { subject, state: "good", detail, hint: null };
 }
 
-/** Never opened: it would begin to count. */
+/**
+ * Checks whether the user may write to the watchdog device. The device is never opened, because that would
+ * start its countdown.
+ */
 export function examineWatchdog({ mode, device }: WatchdogConfig, user: string): readonly HostFinding[] {
   if (mode === "off") return [];
   const subject = "watchdog";

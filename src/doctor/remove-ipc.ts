@@ -1,6 +1,7 @@
 /**
- * When a user's last session ends, systemd's logind removes that user's shared memory (`RemoveIPC` in `logind.conf(5)`). PostgreSQL runs
- * on, and refuses every new session.
+ * Checks whether systemd's logind would remove PostgreSQL's shared memory. With `RemoveIPC`
+ * (`logind.conf(5)`), logind removes a user's shared memory when that user's last session ends. PostgreSQL
+ * then keeps running, but refuses every new session.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,9 +11,15 @@ import type { PostgresConfig } from "../config/config.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { findUser } from "../system/system-user.ts";
 
-/** The first that has a file of some name hides the others'. */
+/**
+ * systemd's configuration directories, in order of precedence. A file in an earlier directory hides the files
+ * of the same name in later ones.
+ */
 const DIRECTORIES = ["etc", "run", "usr/local/lib", "usr/lib", "lib"].map((each) => join(each, "systemd"));
-/** Some builds of systemd have this limit of system users built in, others read it from `login.defs`. */
+/**
+ * The highest uid of a system user, whom logind exempts. Some builds of systemd have this limit compiled in,
+ * and others read it from `login.defs`.
+ */
 const SYSTEM_UID_MAX = 999;
 
 interface PostgresUser {
@@ -20,7 +27,10 @@ interface PostgresUser {
   readonly uid: number;
 }
 
-/** Nothing where there is no logind, or no such user: that is said of the data. */
+/**
+ * Returns no finding if the host has no logind, or if the user does not exist. The check of the data
+ * directory reports a missing user.
+ */
 export function examineRemoveIpc({ user, dataDir }: PostgresConfig): readonly HostFinding[] {
   try {
     const runsAs = findUser(process.getuid?.() === 0 ? user : undefined);
@@ -31,7 +41,11 @@ export function examineRemoveIpc({ user, dataDir }: PostgresConfig): readonly Ho
   }
 }
 
-/** @param root of the host's files. @throws {Error} if one of them cannot be read. */
+/**
+ * Decides from the host's files whether logind would remove the user's shared memory.
+ * @param root the root directory of the host's files.
+ * @throws {Error} if a file cannot be read.
+ */
 export function judgeRemoveIpc(root: string, user: PostgresUser, dataDir: string): readonly HostFinding[] {
   if (!existsSync(join(root, "run/systemd/sessions"))) return [];
   const subject = "shared memory";
@@ -63,14 +77,14 @@ function removeIpcIn(root: string): { readonly isOn: boolean; readonly source: s
     .filter((name) => name.endsWith(".conf") && !name.startsWith("."))
     .map((name) => join("logind.conf.d", name));
   const [main] = ["logind.conf"].flatMap(first);
-  // The comments of the main file show the defaults of this build: Red Hat's is no.
+  // The comments in the main file show the defaults of this build of systemd. Red Hat's default is `no`.
   let found = { isOn: !/^#RemoveIPC=no\s*$/m.test(textOf(main)), source: "the default" };
   for (const file of ["logind.conf", ...new Set(dropIns.sort())].flatMap(first)) {
     let section = "";
     for (const line of textOf(file).split("\n")) {
       section = /^\s*\[(.*)\]\s*$/.exec(line)?.[1] ?? section;
       const value = section === "Login" ? (/^\s*RemoveIPC\s*=\s*(.*?)\s*$/.exec(line)?.[1] ?? "") : "";
-      // logind passes over any other value.
+      // logind ignores any other value.
       if (/^(?:1|y|yes|t|true|on)$/i.test(value)) found = { isOn: true, source: file };
       if (/^(?:0|n|no|f|false|off)$/i.test(value)) found = { isOn: false, source: file };
     }
@@ -83,7 +97,10 @@ function systemUidMax(root: string): number {
   return Math.min(SYSTEM_UID_MAX, Number(said ?? SYSTEM_UID_MAX));
 }
 
-/** By the files in the order in which PostgreSQL reads them. */
+/**
+ * Returns the last value of `dynamic_shared_memory_type` in the configuration files, in the order in which
+ * PostgreSQL reads them.
+ */
 function sharedMemoryTypeOf(dataDir: string): string | undefined {
   const files = [
     join(dataDir, "postgresql.conf"),

@@ -1,4 +1,7 @@
-/** Checks the spec file as the member will read it: its form, this cluster's block, and the files of its secrets. */
+/**
+ * Checks the spec file as the member will read it: its schema, the block for this cluster, and the files of
+ * its secrets.
+ */
 import { statSync } from "node:fs";
 import type { SitePlan } from "../bootstrap/founder-options.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
@@ -7,7 +10,10 @@ import { readPlan } from "../host/members/read-plan.ts";
 import { BRIEF_MS_MAX, runBlocking } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 
-/** Values that only PostgreSQL can judge are tried when the file is applied. */
+/**
+ * Returns the findings on the spec file. Values that only PostgreSQL can validate are not checked until the
+ * file is applied.
+ */
 export async function examineSpecFile(config: MemberConfig): Promise<readonly HostFinding[]> {
   if (config.founding === null) return [];
   const subject = "spec file";
@@ -31,13 +37,17 @@ export async function examineSpecFile(config: MemberConfig): Promise<readonly Ho
   return [{ subject, state: "good", detail, hint: config.founding.specFile === undefined ? null : hint }];
 }
 
-/** Root reads every file. The member runs as PostgreSQL's user, unless its own directory shows that it runs as root. */
+/**
+ * Returns a sentence on the files that the member's system user cannot read, or null. Only root needs this
+ * check, because root itself can read every file. The member is assumed to run as PostgreSQL's system user,
+ * unless root owns its `data-dir`.
+ */
 function whyClosed({ dataDir, postgres }: MemberConfig, files: readonly string[]): string | null {
   if (process.getuid?.() !== 0 || statSync(dataDir, { throwIfNoEntry: false })?.uid === 0) return null;
   const user = postgres?.user ?? "postgres";
   const closed = [...new Set(files)].filter((file) => {
     const command = asSystemUser(user, ["test", "-r", file]);
-    // A user that is missing is told with PostgreSQL's data.
+    // A missing system user is reported by the check of PostgreSQL's data directory.
     return command.ok && !runBlocking(command.value, { deadlineMs: BRIEF_MS_MAX }).ok;
   });
   return closed.length === 0 ? null : `the system user ${user} cannot read ${closed.join(", ")}`;

@@ -1,4 +1,7 @@
-/** One process per data directory: which one has it, and which one gives way. */
+/**
+ * The lock that allows only one guacamole process to use a member's `data-dir`, and the rule for which
+ * process yields to another.
+ */
 
 import { closeSync, existsSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -13,10 +16,13 @@ import { type StartedProcess, signalProcess } from "../system/own-processes.ts";
 
 export interface DataLockOptions {
   readonly dataDir: string;
-  /** The supervisor has started this process in place of a member that ended. */
+  /**
+   * Whether this process is a stand-in: the supervisor has started it in place of a member process that
+   * exited or hung.
+   */
   readonly isStandIn: boolean;
   readonly clock: Clock;
-  /** Called once, if a process that a supervisor started is asked to end. */
+  /** Called once, just before a stand-in that holds the lock is asked to exit. */
   readonly onTakeOver: (pid: number) => void;
 }
 
@@ -27,18 +33,22 @@ interface Holder {
   readonly isStandIn: boolean;
 }
 
-/** A member ends within a second or two after it was asked. */
+/**
+ * How long to wait for a stand-in to release the lock. A member exits within a second or two after SIGTERM.
+ */
 const GIVES_WAY_MS_MAX = 10_000;
 const POLL_MS = 20;
 
 /**
- * Takes the lock of a data directory. It ends with the process, however that ends.
+ * Takes the lock of a data directory. The lock is released when the process exits, for whatever reason.
  *
- * A member that a supervisor has started gives way to one that was started otherwise. systemd does not know it, could not stop or
- * upgrade it, and would count each of its own attempts as a failure. PostgreSQL and its supervisor continue meanwhile, as at every
- * restart.
+ * A stand-in, which is a member that a supervisor has started, yields to a member that was started in any
+ * other manner. systemd does not know the stand-in, so it could not stop or upgrade it, and would treat each
+ * of its own attempts to start the member as a failure. PostgreSQL and its supervisor keep running meanwhile,
+ * as at every restart of a member.
  *
- * @returns the open file, which must stay open; or why the lock is not available, for people.
+ * @returns the descriptor of the lock file, which must stay open, or a message for the user on why the lock
+ * is not available.
  */
 export async function lockDataDirectory(options: DataLockOptions): Promise<Result<number, string>> {
   const { dataDir, isStandIn, clock, onTakeOver } = options;
@@ -74,7 +84,10 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
   return ok(file);
 }
 
-/** The process with the lock, if a supervisor started it. Null: it was started otherwise, or has not said so yet. */
+/**
+ * Returns the process that holds the lock, if it is a stand-in. Returns null if the holder is no stand-in, or
+ * has not written the lock file yet.
+ */
 function standInOf(path: string): StartedProcess | null {
   let holder: Partial<Holder> | null;
   try {
@@ -84,11 +97,14 @@ function standInOf(path: string): StartedProcess | null {
   }
   const { pid, startTicks = null, isStandIn } = holder ?? {};
   if (isStandIn !== true || pid === undefined || startTicks === null) return null;
-  // If the process of this file has ended, its id may belong to another one.
+  // If the process that wrote the file has exited, its PID may belong to another process.
   return isSameProcess(pid, startTicks) ? { pid, startTicks } : null;
 }
 
-/** Holds the lock that a running member holds, so that none starts meanwhile. */
+/**
+ * Runs `body` while holding the lock that a running member holds, so that no member starts meanwhile. Returns
+ * an error if a member is running.
+ */
 export async function alone<T>(
   dataDir: string,
   body: () => Promise<Result<T, string>>,
@@ -106,7 +122,10 @@ export async function alone<T>(
   });
 }
 
-/** What the directory lacks or refuses is an answer; a fault of ours is none. */
+/**
+ * Runs `body`, and returns errors of the store and of the system as a result. Any other error is a bug, and
+ * is thrown.
+ */
 export async function attempt<T>(
   body: () => Promise<Result<T, string>> | Result<T, string>,
 ): Promise<Result<T, string>> {

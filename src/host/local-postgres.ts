@@ -1,4 +1,7 @@
-/** The PostgreSQL beside this member: its supervisor, and how to ask it. */
+/**
+ * Sets up this member's access to the PostgreSQL on its host: the link to the supervisor, and the SQL
+ * queries.
+ */
 
 import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
@@ -49,14 +52,18 @@ import { placeInFile, ServerPlaces } from "./members/server-place.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
 import { tryPort } from "./try-port.ts";
 
-/** How long sessions may hold up the stop of a removed member's PostgreSQL before it becomes an immediate one. */
+/**
+ * How long the fast shutdown of a removed member's PostgreSQL may take before it becomes an immediate
+ * shutdown.
+ */
 const RETIRE_STOP_MS = 10_000;
 
 /**
- * How to start a supervisor where none answers. Null in a pod: PostgreSQL's programs are in another container, and what
- * runs there is waited for; the configuration names its socket.
+ * Returns how to start a supervisor if none answers. Returns null in a pod, where PostgreSQL's programs are
+ * in another container: the member then waits for that container's supervisor, at the socket that the
+ * configuration names.
  *
- * @throws {CannotStart} where there is no PostgreSQL.
+ * @throws {CannotStart} if PostgreSQL is not installed and the member is no sidecar.
  */
 export function supervisorStart(
   { config, environment, selfCommand }: MemberProcessOptions,
@@ -77,7 +84,7 @@ export function supervisorStart(
   throw new CannotStart(installation.error);
 }
 
-/** @param start null: it is not started where none answers. */
+/** Creates the link to the supervisor. @param start if null, the link never starts a supervisor. */
 export function linkSupervisor(
   { config, environment, release, clock, log }: MemberProcessOptions,
   postgres: PostgresConfig,
@@ -105,11 +112,11 @@ export function linkSupervisor(
   });
 }
 
-/** The PostgreSQL of a member that is no witness. */
+/** The operations on this member's PostgreSQL. A witness has none. */
 export interface OwnPostgres extends LocalPostgres {
   readonly supervisor: SupervisorLink;
   readonly probe: Probe;
-  /** Each has a session of its own. */
+  /** Creates a `Catalog`, each with a separate SQL session. */
   readonly newCatalog: () => Catalog;
   readonly breakGlassRoles: BreakGlassRoles;
   readonly poolerRole: PoolerRole;
@@ -141,7 +148,7 @@ export function supervised(options: MemberProcessOptions, postgres: PostgresConf
   };
 }
 
-/** Its probe connects when it is first asked. */
+/** Creates the access to this member's PostgreSQL. The probe connects at its first query. */
 export function ownPostgres(
   postgres: PostgresConfig,
   { supervisor, places }: Supervised,
@@ -176,7 +183,10 @@ export function ownPostgres(
   };
 }
 
-/** What guacamole would set on this host. */
+/**
+ * Returns the PostgreSQL settings that guacamole itself would set on this host, and whether their port and
+ * socket directory can be used.
+ */
 export function ownSettingsHere(postgres: PostgresConfig): OwnSettings {
   const paths = statePaths(postgres.dataDir);
   const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
@@ -193,27 +203,31 @@ function mayWrite(directory: string): boolean {
     accessSync(directory, constants.W_OK | constants.X_OK);
     return true;
   } catch {
-    // Missing or closed: the remedy is the same.
+    // The remedy is the same for a missing directory and for one that is not writable.
     return false;
   }
 }
 
-/** Of a member that was removed: nobody shall read from a server that follows no more. Its data is left as it is. */
+/**
+ * Stops the pooler and PostgreSQL of a removed member, so that no client reads from a server that has stopped
+ * replicating. The data is not changed.
+ */
 export async function stopForGood(
   { config, clock, log }: MemberProcessOptions,
   link: SupervisorLink | null,
 ): Promise<void> {
-  // A link installs the member's certificates, which may be erased.
+  // A plain connection is used instead of a new link, because a link installs the member's certificates,
+  // which may have been erased.
   const connected =
     link === null ? await connectSupervisor({ socketPath: config.supervisorSocket, clock }) : ok(link);
-  // Without a supervisor there is no PostgreSQL of ours either.
+  // If no supervisor answers, this member is assumed to have no running PostgreSQL either.
   if (!connected.ok) return log.info("member.retired", { postgres: connected.error });
   const supervisor = connected.value;
   try {
     await supervisor.request({ kind: "end-pooler" });
     const answer = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS });
     log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
-    // No command could close a temporary copy here any more.
+    // A temporary copy is closed now, because no command could close it on a removed member later.
     const closed = await supervisor.request({ kind: "close-look-back" });
     if (!closed.ok && closed.code !== "unsupported")
       log.warn("copy.not-removed", { problem: closed.message });

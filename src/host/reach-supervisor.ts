@@ -6,7 +6,11 @@ import { selfCommand } from "./this-process.ts";
 
 const START_DEADLINE_MS = 10_000;
 
-/** For commands that work without a member. Where no supervisor runs, one is started. @throws {Error} if it does not come up. */
+/**
+ * Connects to the supervisor, and starts one if none is running. It is for commands that work without a
+ * member.
+ * @throws {Error} if the new supervisor does not come up.
+ */
 export async function reachSupervisor(
   config: MemberConfig,
   postgres: PostgresConfig,

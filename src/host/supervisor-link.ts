@@ -1,6 +1,10 @@
 /**
- * The member's connection to its supervisor. It finds a running one, starts a missing one (on a host), and reconnects after a restart.
- * In a pod the supervisor is another container's entry point, and the member only waits for it.
+ * The member's connection to its supervisor. The link connects to a running supervisor, starts a missing one,
+ * and reconnects after the supervisor has restarted. In a pod the supervisor is another container's entry
+ * point, and the member only waits for it.
+ *
+ * On each new connection the link installs the member's certificates before it passes on any request that
+ * could start PostgreSQL.
  */
 
 import type { SupervisorPort } from "../agent/ports.ts";
@@ -37,15 +41,24 @@ export interface SupervisorLinkOptions {
   readonly socketPath: string;
   readonly dataDirectory: string;
   readonly user: string;
-  /** Null: something else starts the supervisor. */
+  /** The command that starts a missing supervisor. Null if something else starts the supervisor. */
   readonly start: { readonly command: readonly string[]; readonly binDirectory: string } | null;
-  /** What the host's file and the environment say of the supervisor. */
+  /**
+   * The settings that the supervisor should run with, according to the host's configuration file and
+   * environment.
+   */
   readonly wanted: Wanted;
-  /** Gets each report before the caller does. */
+  /** Called with each report of the supervisor, before the request's caller gets the answer. */
   readonly onReport?: (report: SupervisorReport) => void;
-  /** The present certificates for PostgreSQL, sent at each connection and after each renewal. */
+  /**
+   * Returns the current certificates for PostgreSQL, which are sent on each new connection and after each
+   * renewal.
+   */
   readonly tls: () => MemberTls;
-  /** The key of the member's database, if its file may go when this process ends. */
+  /**
+   * Returns the key of the member's database if its file may disappear when this process exits, and otherwise
+   * null. The supervisor needs the key to start a stand-in member.
+   */
   readonly storeKey: () => string | null;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Version and commit of this member's binary. */
@@ -55,7 +68,7 @@ export interface SupervisorLinkOptions {
 }
 
 const START_DEADLINE_MS = 10_000;
-/** It includes the wait for a good moment. */
+/** The deadline for replacing a supervisor. It includes the wait until the old supervisor is not busy. */
 const REPLACE_DEADLINE_MS = 30_000;
 const KNOWS_NO_SITES =
   "its supervisor runs an older release, which cannot replicate from a server outside the cluster: 'guacamole status' shows how to replace the supervisor";
@@ -65,7 +78,10 @@ function isAboutOutside(request: SupervisorRequest): boolean {
   return request.kind === "look-at-source" || ("source" in request && request.source.outside !== undefined);
 }
 
-/** A clone, a rewind or a question goes to the addresses that its server's name last had. Those of a stream are part of the settings. */
+/**
+ * Adds the last known IP addresses of the source server to a request, such as a clone, a rewind or a probe of
+ * that server. The addresses for streaming replication are part of the settings instead.
+ */
 function withAddresses<Request extends SupervisorRequest>(request: Request): Request {
   const located = (server: Upstream) => atAddresses(server, knownAddresses().get(server.host));
   const asked: SupervisorRequest = request;
@@ -77,7 +93,10 @@ export class SupervisorLink implements SupervisorPort {
   readonly #options: SupervisorLinkOptions;
   readonly #listeners = new Set<(event: SupervisorEvent) => void>();
   #client: SupervisorClient | null = null;
-  /** A connection on which the supervisor has not taken the certificates yet. That needs its disk. */
+  /**
+   * A connection on which the supervisor has not accepted the certificates yet. Installing them needs its
+   * disk, so a `stop` may use this connection without waiting.
+   */
   #unready: SupervisorClient | null = null;
   #installed: MemberTls | null = null;
   #own: OwnTls = {};
@@ -85,11 +104,14 @@ export class SupervisorLink implements SupervisorPort {
   #knowsSites = false;
   #stalledDisks: readonly DiskStatus[] = [];
   #ownInUse: OwnTlsInUse | null | undefined = null;
-  /** What the supervisor was last asked to answer for. */
+  /**
+   * The last `share-health` request: its connection, its contents as JSON (`key`), and what that supervisor
+   * accepts as evidence that this member is alive.
+   */
   #shared: { readonly client: SupervisorClient; readonly key: string; takes: Hearing } | null = null;
-  /** The supervisor reads `addresses` of an upstream. */
+  /** Whether the supervisor uses the `addresses` of an upstream. Older releases ignore them. */
   takesAddresses = false;
-  /** Called when a plain look has been sent. */
+  /** Called whenever a `look` request without options has been sent. */
   onLook: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
   readonly #release: SupervisorRelease;
@@ -106,7 +128,7 @@ export class SupervisorLink implements SupervisorPort {
     if (request.kind === "look") this.#stalledDisks = [];
     const needsNoDisk = request.kind === "stop";
     const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
-    // It would take the server for a member.
+    // An older supervisor would treat a server outside the cluster as a member.
     if (!this.#knowsSites && isAboutOutside(request))
       return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
     const isPlainLook = request.kind === "look" && Object.keys(request).length === 1;
@@ -126,12 +148,15 @@ export class SupervisorLink implements SupervisorPort {
     return this.#stalledDisks;
   }
 
-  /** Null: none has answered yet. */
+  /** The supervisor's status. Null if no supervisor has answered yet. */
   get status(): SupervisorStatus | null {
     return this.#release.status;
   }
 
-  /** As in `MemberStatus`. */
+  /**
+   * Clauses on the settings that the running supervisor has not applied, and why. They are published in
+   * `MemberStatus.notInForce`.
+   */
   get notInForce(): readonly string[] {
     return this.#release.notInForce;
   }
@@ -141,12 +166,17 @@ export class SupervisorLink implements SupervisorPort {
     return () => this.#listeners.delete(listener);
   }
 
-  /** The last certificates that PostgreSQL got. Null: unknown to this process. */
+  /**
+   * The certificates that were last installed for PostgreSQL. Null if this process has installed none yet.
+   */
   get installed(): MemberTls | null {
     return this.#installed;
   }
 
-  /** PostgreSQL reloads them, and its sessions continue. If there is no supervisor now, the next one gets them. */
+  /**
+   * Sends the current certificates to the supervisor. PostgreSQL reloads them, and its sessions continue. If
+   * no supervisor is connected, the next connection installs them.
+   */
   async renewCertificates(): Promise<Result<void, string>> {
     const client = this.#client;
     if (client === null) return ok(undefined);
@@ -158,29 +188,43 @@ export class SupervisorLink implements SupervisorPort {
     }
   }
 
-  /** The same for the owner's certificates and the members' password. What the supervisor has is not sent again. */
+  /**
+   * Like `renewCertificates`, for the user's custom certificates and the members' replication password.
+   * Nothing is sent if the supervisor already has the same contents.
+   */
   async offerOwnTls(own: OwnTls): Promise<Result<void, string>> {
     this.#own = own;
     return this.#client === null ? ok(undefined) : this.#installOwn(this.#client);
   }
 
-  /** @returns why PostgreSQL would not start with these. Null: nothing is known against them. @throws if no supervisor answers. */
+  /**
+   * Has the supervisor test custom TLS files.
+   * @returns why PostgreSQL would not start with them, or null if no problem is known.
+   * @throws if no supervisor answers.
+   */
   async whyRefused(own: OwnTls): Promise<string | null> {
     const tried = await this.request({ kind: "try-own-tls", own });
     return !tried.ok && tried.code === "program-failed" ? tried.message : null;
   }
 
-  /** Null: no supervisor has answered yet. Undefined: it is of an older release. */
+  /**
+   * The custom TLS files that are in use, from the supervisor's last report. Null if no supervisor has
+   * answered yet, and undefined if the supervisor is of an older release.
+   */
   get ownTls(): OwnTlsInUse | null | undefined {
     return this.#ownInUse;
   }
 
-  /** How the present supervisor learns that this member lives. */
+  /** Which messages the connected supervisor accepts as evidence that this member is alive. */
   get hearing(): Hearing {
     return this.#shared !== null && this.#shared.client === this.#client ? this.#shared.takes : "nothing";
   }
 
-  /** It answers load balancers there while this member does not, from what it was told last. @param calmMs as in `share-health`. */
+  /**
+   * Asks the supervisor to answer load balancers at `place` whenever this member does not, and sends it the
+   * latest `notice`, on which its answers are based.
+   * @param calmMs the interval of the member's `look` requests, as in `share-health`.
+   */
   shareHealth(place: HealthPlace, notice: HealthNotice, calmMs?: number): void {
     const client = this.#client;
     if (client === null) return;
@@ -194,24 +238,28 @@ export class SupervisorLink implements SupervisorPort {
     this.#shared = shared;
     client.request({ kind: "share-health", ...offer }).then(
       (answer) => {
-        // One of an older release does not know the word, and answers nobody.
+        // A supervisor of an older release does not know this request, and answers no load balancer.
         if (!answer.ok) return;
         shared.takes = answer.hearsLooks === true ? "looks" : "notices";
         client.tell({ health: notice });
       },
-      // The connection ended, or the answer is late: the supervisor may have the ports, and is asked anew.
+      // The connection was closed, or the answer is late. The supervisor may or may not have opened the
+      // ports, so the next call sends the request again.
       () => {
         if (this.#shared === shared) this.#shared = null;
       },
     );
   }
 
-  /** For a host that belongs to no cluster: it has no certificates to install, and holds no lease. */
+  /**
+   * Connects without the usual setup, for a host that belongs to no cluster: such a host has no certificates
+   * to install, and holds no lease.
+   */
   async connectAsStranger(): Promise<void> {
     this.#client = await this.#findOrStart();
   }
 
-  /** Only the connection ends. The supervisor continues. */
+  /** Closes the connection. The supervisor keeps running. */
   close(): void {
     this.#client?.close();
     this.#client = null;
@@ -244,7 +292,8 @@ export class SupervisorLink implements SupervisorPort {
     const { log, socketPath } = this.#options;
     const client = this.#unready ?? (await this.#open());
     this.#unready = client;
-    // Only a look is answered while a disk hangs, and the failover depends on what it says.
+    // A `look` is sent first, because it is answered even while a disk hangs. The failover depends on the
+    // stalled disks that the answer reports.
     const seen = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
     if (!seen.ok && seen.disks !== undefined) {
       this.#stalledDisks = seen.disks;
@@ -253,7 +302,8 @@ export class SupervisorLink implements SupervisorPort {
     const installed = await this.#install(client);
     this.#knowsSites = installed.look.knowsSites === true;
     await this.#sayHello(client);
-    // Before anything can start PostgreSQL. On a full disk the member must reach its supervisor without them: they are offered again.
+    // Custom TLS files are installed before any request can start PostgreSQL. A failure is only logged,
+    // because the member must reach its supervisor on a full disk, too. The files are offered again later.
     this.#takenOwn = "{}";
     const own = await this.#installOwn(client);
     if (!own.ok) log.warn("certificate.not-taken", { by: "PostgreSQL", why: own.error });
@@ -264,7 +314,10 @@ export class SupervisorLink implements SupervisorPort {
     return client;
   }
 
-  /** Until the supervisor has the latest, also what is offered meanwhile. */
+  /**
+   * Sends the custom TLS files until the supervisor has the latest ones, including any that are offered
+   * during the call.
+   */
   async #installOwn(client: SupervisorClient): Promise<Result<void, string>> {
     try {
       for (let own = this.#own; JSON.stringify(own) !== this.#takenOwn; own = this.#own) {
@@ -281,16 +334,20 @@ export class SupervisorLink implements SupervisorPort {
     const tls = this.#options.tls();
     const installed = await client.request({ kind: "install-certificates", ...tls, own });
     if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
-    // A supervisor of an older release stores the lists, but refuses nobody.
+    // A supervisor of an older release stores the revocation lists, but does not enforce them, so they are
+    // not recorded as installed.
     const { refusesRevoked = false } = installed.look;
     this.#installed = refusesRevoked ? tls : { ...tls, revocationsPem: null };
     return installed;
   }
 
-  /** So that the supervisor can replace this process if it hangs while PostgreSQL is primary under a lease. */
+  /**
+   * Identifies this process to the supervisor, so that the supervisor can replace the process if it hangs
+   * while PostgreSQL is primary under a lease.
+   */
   async #sayHello(client: SupervisorClient): Promise<void> {
     const startTicks = processStartTicks(process.pid);
-    // In a pod the supervisor sees other process ids.
+    // In a pod the supervisor is in another PID namespace, so this process's PID would be meaningless to it.
     if (this.#options.start === null || startTicks === null) return;
     const storeKey = this.#options.storeKey();
     const who = { pid: process.pid, startTicks, ...(storeKey === null ? {} : { storeKey }) };

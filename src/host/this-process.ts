@@ -1,4 +1,7 @@
-/** This process as its commands see it: its terminal, the request to end, and the command that starts it again. */
+/**
+ * What commands need of the current process: its terminal, its shutdown signal, and the command that starts
+ * this program again.
+ */
 import { join } from "node:path";
 import { processTerminal } from "../cli/program/terminal.ts";
 
@@ -13,7 +16,10 @@ let isTerminalLent = false;
 process.on("SIGTERM", () => shutdown.abort());
 process.on("SIGINT", () => isTerminalLent || shutdown.abort());
 
-/** While an editor has the terminal, Ctrl-C is meant for it. */
+/**
+ * Waits for a program that uses the terminal, such as an editor. Meanwhile Ctrl-C is meant for that program,
+ * so this process ignores it.
+ */
 export async function lendTerminal<T>(program: Promise<T>): Promise<T> {
   isTerminalLent = true;
   try {
@@ -23,25 +29,34 @@ export async function lendTerminal<T>(program: Promise<T>): Promise<T> {
   }
 }
 
-/** Aborted when this process must end. */
+/** Aborted when this process gets SIGTERM or SIGINT, and must exit. */
 export const shutdownSignal: AbortSignal = shutdown.signal;
 
-/** The command that starts this program again: the compiled binary itself, or bun with the entry file when it runs from the sources. */
+/**
+ * Returns the command that starts this program again: the compiled binary itself, or bun with the entry file
+ * when it runs from the sources.
+ */
 export function selfCommand(): readonly string[] {
   return Bun.isStandaloneExecutable
     ? [process.execPath]
     : [process.execPath, join(import.meta.dir, "../main/main.ts")];
 }
 
-/** The first argument of a process that a supervisor starts for a rehearsal. It is no command for users. */
+/**
+ * The first argument of the process that a supervisor starts for a restore test. It is not a command for
+ * users.
+ */
 export const REHEARSAL_JOB = "rehearsal-job";
 
-/** Starts this very build, even after an upgrade has replaced its file. */
+/**
+ * Returns the command that starts the process of a restore test. It runs the same build as this process, even
+ * after an upgrade has replaced the binary on disk.
+ */
 export function rehearsalCommand(): readonly string[] {
   return [...(Bun.isStandaloneExecutable ? ["/proc/self/exe"] : selfCommand()), REHEARSAL_JOB];
 }
 
-/** Prints the message on standard error. @returns the exit code, for the caller to return */
+/** Prints the message on standard error. @returns the exit code, for the caller to return. */
 export function fail(message: string, exitCode: number): number {
   terminal.err(`guacamole: ${message}\n`);
   return exitCode;

@@ -1,7 +1,10 @@
 import { messageOf } from "../base/message-of.ts";
 import type { HostPort } from "../config/host-port.ts";
 
-/** Why the port cannot be opened now: the system's code (`EADDRINUSE`, …) and its message. Null: the port is free. */
+/**
+ * Tests whether the address can be listened on now. Returns the system's error code (`EADDRINUSE`, …) and
+ * message, or null if the port is free.
+ */
 export function tryPort({ host, port }: HostPort): { readonly code: string; readonly why: string } | null {
   try {
     Bun.listen({ hostname: host === "*" ? "0.0.0.0" : host, port, socket: { data: () => undefined } }).stop(

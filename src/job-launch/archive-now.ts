@@ -1,4 +1,7 @@
-/** Has the living primary archive all its WAL, before a restore reads the archive or replaces that primary. */
+/**
+ * Asks the running primary to archive all its WAL, before a restore reads the archive or replaces that
+ * primary.
+ */
 
 import type { Lsn } from "../base/lsn.ts";
 import { err } from "../base/result.ts";
@@ -10,23 +13,34 @@ import { positionOf } from "../cluster/observation.ts";
 import { type ClusterSnapshot, statusOf } from "../decision/cluster-snapshot.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 
+/** How far the archive reaches, compared with the end of the cluster's WAL. */
 export interface ArchiveEnd {
-  /** The archive has all WAL up to this file. Null: no member knows one. */
+  /** The WAL segment up to which the archive is complete. Null if no member knows of an archived segment. */
   readonly lastWal: string | null;
-  /** Where the cluster's WAL ends. Null: no member has any. */
+  /** The LSN at which the cluster's WAL ends. Null if no member has any WAL. */
   readonly endLsn: Lsn | null;
-  /** `endLsn` is only the least that there is. */
+  /** Set if no primary could report the end of its WAL, so that `endLsn` is only a lower bound. */
   readonly isEndUnknown?: true;
-  /** Why the archive may not have all of that, as a clause. Null: it has, or the cluster does not archive. */
+  /**
+   * A clause that says why the archive may lack WAL before `endLsn`. Null if the archive has all WAL, or if
+   * the cluster does not archive.
+   */
   readonly lack: string | null;
-  /** What the primary has closed and archived. Absent: nothing. */
+  /**
+   * The end of the WAL segment that the primary has switched away from and archived. Absent if the primary is
+   * not known to have archived such a segment.
+   */
   readonly closed?: WalEnd;
 }
 
 const ARCHIVED_MS_MAX = 15_000;
 const POLL_MS = 100;
 
-/** The primary commits first: PostgreSQL ends a recovery at a time only when it reads a later commit. `point` names a restore point to make. */
+/**
+ * Asks the primary to switch to a new WAL segment, and waits until the old segment is archived. The primary
+ * commits a transaction first, because PostgreSQL ends a recovery to a target time only when it reads a later
+ * commit. `point` names a restore point to create.
+ */
 export async function archiveNow(
   ports: Dispatcher,
   { waitMs = ARCHIVED_MS_MAX, ...named }: { readonly point?: string; readonly waitMs?: number } = {},
@@ -58,14 +72,20 @@ export async function archiveNow(
   }
 }
 
-/** Standbys repeat it, since the primary may be lost. */
+/**
+ * Returns the last archived WAL segment that any member reports. Standbys repeat the primary's report,
+ * because the primary may be lost.
+ */
 function archivedBy(snapshot: ClusterSnapshot): string | null {
   return snapshot.state.members
     .map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null)
     .reduce(laterWal, null);
 }
 
-/** The furthest position of the present history that a member has, or was noted to have. */
+/**
+ * Returns the highest LSN on the current timeline history that any member reports, or that the cluster state
+ * has recorded for a member.
+ */
 function heldByMembers(snapshot: ClusterSnapshot): Lsn | null {
   const { reign, members } = snapshot.state;
   const history = reign === null ? null : historyOf(reign);

@@ -1,4 +1,7 @@
-/** The work that a route and the schedule both begin: it asks hosts for facts, calls a decision, and passes the job to one host. */
+/**
+ * The types for launching a job that both an API route and a schedule can start. A launch asks hosts for
+ * facts, calls a decision, and passes the job to one host.
+ */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Ask } from "../cluster/host-calls.ts";
@@ -6,6 +9,7 @@ import type { Member } from "../cluster/member.ts";
 import type { ClusterSnapshot } from "../decision/cluster-snapshot.ts";
 import type { Decided } from "../decision/refused.ts";
 
+/** The ports that launching a job needs. */
 export interface Dispatcher {
   readonly snapshot: () => ClusterSnapshot;
   readonly ask: Ask;
@@ -14,8 +18,12 @@ export interface Dispatcher {
   readonly log: Log;
 }
 
+/** A job whose host has been chosen, and that has not been started yet. */
 export interface PlannedJob<Answer = unknown> {
   readonly member: Member;
-  /** Has the member begin. A second call for the same operation begins nothing. Without an id, the job could not be recorded. */
+  /**
+   * Asks the member to start the job. A second call for the same operation starts nothing. `operationId` is
+   * absent if the job could not be recorded as an operation.
+   */
   begin(operation: { readonly operationId?: string }): Promise<Decided<Answer>>;
 }

@@ -1,4 +1,7 @@
-/** Has a member begin a backup: for a request and for the schedule alike. */
+/**
+ * Chooses a member for a backup, and asks that member to start it. API requests and the backup schedule both
+ * use this code.
+ */
 import { ok } from "../base/result.ts";
 import type { BackupType } from "../cluster/backup/backup-tool.ts";
 import { BACKUPS, PREPARE } from "../cluster/backup/calls.ts";
@@ -15,7 +18,10 @@ export interface BackupChoice extends SourceRequest {
   readonly type?: BackupType | undefined;
 }
 
-/** Changes nothing. The job answers with the backup's name, if that is known yet. */
+/**
+ * Chooses the member that takes the backup, and changes nothing. The returned job's `begin` answers with the
+ * backup's name, if the name is known yet.
+ */
 export function planBackup(
   ports: Dispatcher,
   request: BackupChoice,
@@ -48,9 +54,11 @@ export function planBackup(
 }
 
 /**
- * A standby's backup begins at the last checkpoint that it has replayed. If a tablespace was created after that, it cannot be restored.
+ * Prepares a backup on a standby. Such a backup starts at the last checkpoint that the standby has replayed,
+ * and cannot be restored if a tablespace was created after that checkpoint. So if there is a new tablespace,
+ * the primary writes a checkpoint, and this function waits until the standby has replayed it.
  *
- * @returns false if the standby has not replayed a new checkpoint in time.
+ * @returns false if the standby has not replayed the new checkpoint in time.
  */
 async function checkpointTablespaces(ports: Dispatcher, member: Member): Promise<boolean> {
   const postgresOf = (id: Member["id"]) => statusOf(ports.snapshot(), id)?.postgres;

@@ -1,4 +1,7 @@
-/** Test restores. The cluster chooses the backup and the host, and makes the restore point; that host's supervisor does the rest. */
+/**
+ * Launches restore tests. This code chooses the backup and the host, and has the primary create a restore
+ * point. The chosen host's supervisor does the rest.
+ */
 import { ok } from "../base/result.ts";
 import { timelineOfWal } from "../cluster/backup/archive.ts";
 import { askingAgain } from "../cluster/backup/ask-again.ts";
@@ -21,14 +24,23 @@ import { type Decided, noPrimary, refused } from "../decision/refused.ts";
 import { archiveNow } from "./archive-now.ts";
 import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
 
-/** From this feature level on every member knows rehearsals. */
+/** The feature level from which every member supports restore tests. */
 const LEVEL = 6;
-/** A busy primary has other files to archive first. */
+/**
+ * How long to wait until the restore point is archived. A busy primary has other WAL segments to archive
+ * first.
+ */
 const ARCHIVED_MS_MAX = 45_000;
-/** Half of the minute that an answer of the API may take. */
+/**
+ * How often a host is asked for its list of backups, at most. Together the calls take half of the minute that
+ * an API response may take.
+ */
 const LIST_CALLS_MAX = 3;
 
-/** Changes nothing. The job answers with its operation's id. */
+/**
+ * Chooses the backup and the host for a restore test, and changes nothing. The returned job's `begin` answers
+ * with the id of the test's operation.
+ */
 export async function planRehearsal(
   ports: Dispatcher,
   request: { readonly member?: Member | undefined; readonly backup?: string | undefined },
@@ -64,7 +76,10 @@ export async function planRehearsal(
   });
 }
 
-/** Asks all these hosts at once. Until one has a list, those that are slow are asked again: `callsMax` times in all. */
+/**
+ * Asks all the hosts for their lists of backups in parallel. Until one host has returned a list, a host whose
+ * call timed out is asked again, up to `callsMax` calls in all.
+ */
 export function listBackups(
   { ask, clock }: Pick<Dispatcher, "ask" | "clock">,
   hosts: readonly Member[],
@@ -107,7 +122,10 @@ async function begin(
   return begun.ok ? ok(given.operationId) : begun;
 }
 
-/** Refused unless the archive has it. */
+/**
+ * Has the primary create a restore point, and waits until the point is archived. The restore test is refused
+ * if the point does not reach the archive in time.
+ */
 async function makeRestorePoint(
   ports: Dispatcher,
 ): Promise<Decided<Pick<RehearsalRequest, "point" | "history" | "takenTimeline" | "systemIdentifier">>> {

@@ -1,4 +1,7 @@
-/** Asks the hosts of a following site what they have, and has them try their storage. */
+/**
+ * Collects the facts for the readiness test of a standby cluster: each host's status and preloaded libraries,
+ * and the results of a test of its storage.
+ */
 import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
@@ -12,7 +15,10 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../decision/clust
 
 const PARAMETER = "shared_preload_libraries";
 
-/** The libraries that a member's server has preloaded, without their directories. Null: it does not say. */
+/**
+ * Returns the libraries that a member's PostgreSQL has preloaded, without directories and suffixes. Returns
+ * null if the member does not report them.
+ */
 export async function librariesOf(ask: Ask, id: MemberId): Promise<readonly string[] | null> {
   const answer = await ask(id, READ_SETTINGS, { names: [PARAMETER] });
   const found = answer.ok ? answer.value.settings.find(({ name }) => name === PARAMETER) : undefined;
@@ -23,7 +29,10 @@ export async function librariesOf(ask: Ask, id: MemberId): Promise<readonly stri
   return names.filter((name) => name !== "");
 }
 
-/** The members that are heard. */
+/**
+ * Returns the status of each reachable member. With `wantsLibraries`, the standbys' preloaded libraries are
+ * included.
+ */
 export async function hostsOf(
   ask: Ask,
   snapshot: ClusterSnapshot,
@@ -42,10 +51,12 @@ export async function hostsOf(
 }
 
 /**
- * Each host that may become primary writes a file into its archive, the writing site looks for them in its own, and they are removed where
- * that is possible. Only that shows whether two archives are one: equal paths may lead to different storage, and different ones to the same.
+ * Tests the storage of a standby cluster. Each host that may become primary writes a test file into its
+ * archive, the primary site searches its own archive for these files, and the files are then removed where
+ * that is possible. Only this test shows whether the two sites share one archive, because equal paths may
+ * lead to different storage, and different paths to the same storage.
  *
- * @param seek asks the writing site. Null: there is none.
+ * @param seek asks the primary site to search for the files. Null if there is no primary site to ask.
  */
 export async function tryStorageOfSite(
   { ask, newId, log }: { readonly ask: Ask; readonly newId: () => string; readonly log: Log },
@@ -68,7 +79,8 @@ export async function tryStorageOfSite(
     await Promise.all(
       ids.map(async (id) => {
         const removed = await ask(id, TRY_STORAGE, { step: "remove", ids: [id], nonce });
-        // An archive works without the right to delete, and the next trial writes the same name.
+        // A failed removal is only logged. An archive works without the right to delete files, and the next
+        // test writes a file of the same name.
         if (!removed.ok) log.warn("site.trial-file-left", { why: removed.error });
       }),
     );

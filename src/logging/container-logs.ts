@@ -1,4 +1,7 @@
-/** Which logs a container has beside the supervisor's own, and what is shown of their messages. */
+/**
+ * Lists the log files that a container has besides the supervisor's own log, and masks the secrets and row
+ * values in their messages.
+ */
 import { accessSync, constants, readdirSync, readFileSync } from "node:fs";
 import { mkdir, readdir, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -20,29 +23,41 @@ type Environment = Record<string, string | undefined>;
 /** The directory of pgBackRest's logs. */
 interface PgBackRestLogs {
   readonly directory: string;
-  /** Otherwise the user has named it, and rotates what is in it. */
+  /**
+   * True if guacamole chose the directory. Otherwise the user has configured it, and is responsible for
+   * rotating its files.
+   */
   readonly isOurs: boolean;
 }
 
-/** SQL has many ways to quote, also one within another, so where a password ends is not known: the rest of the message goes. */
+/**
+ * Matches a message from the start of a password to the end of the message. SQL has many ways of quoting,
+ * which can also be nested, so the end of the password cannot be found reliably.
+ */
 const FROM_PASSWORD =
   /(\b(?:CREATE|ALTER)\s+(?:ROLE|USER|GROUP)\b.*?\b(?:PASSWORD|IDENTIFIED\s+BY)\b\s*|\bpassword\s*=\s*(?=''|\\')).*/is;
-/** Former keys stay known, since unread lines may have them. */
+/**
+ * The maximum number of remembered secrets. Former secrets are remembered too, because log lines that are
+ * still unread may contain them.
+ */
 const SECRETS_MAX = 1_000;
-/** A key that is cut in two would not be recognised. */
+/**
+ * The maximum number of characters that are dropped from the end of a truncated message. The partial last
+ * word is dropped, because a secret that is cut in two would not be recognised.
+ */
 const CUT_WORD_MAX = 256;
 
-/** One log, whose file may change. */
+/** One log of the container. The file that holds the log may change over time. */
 export interface ContainerLog {
-  /** It stays the same when the file changes. */
+  /** Identifies the log, and stays the same when the log's file changes. */
   readonly id: string;
   readonly source: "postgresql" | "pooler" | "pgbackrest" | "restore" | "rehearsal" | "clone";
   readonly path: string;
-  /** Nobody else keeps it from growing. */
+  /** True if guacamole must rotate the file, because no other program limits its size. */
   readonly needsRotation?: boolean;
 }
 
-/** The logs of one supervisor's programs. */
+/** The logs of the programs that one supervisor runs. */
 export class ContainerLogs {
   readonly #paths: StatePaths;
   readonly #ofEnvironment: readonly string[];
@@ -50,18 +65,25 @@ export class ContainerLogs {
   readonly #rows = new RowMask();
   #secrets: readonly string[] = [];
 
-  /** @param environment that of the programs. It may get a directory for pgBackRest's logs. */
+  /**
+   * @param environment the environment of the programs. The constructor may add `PGBACKREST_LOG_PATH` to it.
+   */
   constructor(paths: StatePaths, environment: Record<string, string | undefined>) {
     this.#paths = paths;
     this.#ofEnvironment = Object.entries(environment).flatMap(([name, value = ""]) => [
-      // A key may have spaces or several lines, and each line that a command prints is a message of its own.
+      // A secret may contain spaces or several lines. Each of its lines is remembered separately, because
+      // each line that a command prints is a separate message.
       ...(assignedSecrets(`${name}=x`).length > 0 ? value.split("\n").map((line) => line.trim()) : []),
       ...assignedSecrets(`${name}=${value}`),
     ]);
     this.#pgbackrest = placePgBackRestLogs(paths, environment);
   }
 
-  /** @param watch called before a directory is read, with the names in it that bear on the result. */
+  /**
+   * Lists the current logs.
+   * @param watch called before a directory is read, with a pattern for the file names in that directory that
+   * affect the result.
+   */
   async list(watch: (directory: string, names: RegExp) => void): Promise<readonly ContainerLog[]> {
     const { stateDirectory, dataDirectory, rehearsalWorkDirectory, postgresLogFile, poolerLogFile } =
       this.#paths;
@@ -69,7 +91,8 @@ export class ContainerLogs {
     watch(stateDirectory, /\.log$|^rehearsal$/);
     watch(rehearsalWorkDirectory, /\.log$/);
     watch(dataDirectory, /^current_logfiles/);
-    // What cannot be made or listed has no logs: pgBackRest then says so in PostgreSQL's.
+    // A directory that cannot be created or listed has no logs. pgBackRest then reports that problem in
+    // PostgreSQL's log.
     if (isOurs) await mkdir(directory, { recursive: true }).catch(() => undefined);
     watch(directory, /\.log$/);
     const ofPgbackrest = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith(".log"));
@@ -78,13 +101,14 @@ export class ContainerLogs {
       source,
       path,
     });
-    // Each format has the same messages, so the first one is enough.
+    // The logging collector writes the same messages in each format, so the first file is enough.
     const [collected] = await collectedLogs(dataDirectory);
     const ofCollector: ContainerLog[] = [];
     if (collected !== undefined) {
       const { format, path } = collected;
       watch(dirname(path), /./);
-      // What `archive_command` prints goes into the plain file, which the collector has even if it does not name it.
+      // The output of `archive_command` goes into the plain `.log` file, which the logging collector writes
+      // even if `current_logfiles` does not list it.
       const plain = format === "stderr" ? path : path.replace(/\.\w+$/, ".log");
       ofCollector.push({ id: "collector", source: "postgresql", path: plain });
       if (format !== "stderr") ofCollector.push({ id: "collector-records", source: "postgresql", path });
@@ -104,15 +128,19 @@ export class ContainerLogs {
     ];
   }
 
-  /** A command may print a key that it got from the environment or from its own text. */
+  /**
+   * Updates the secrets to mask. A command may print a secret that it got from the environment, or from its
+   * own text in PostgreSQL's configuration file.
+   */
   async learnSecrets(): Promise<void> {
     const configuration = (await readFile(this.#paths.configFile, "utf8").catch(nullIfAbsent)) ?? "";
     const known = [...this.#ofEnvironment, ...assignedSecrets(configuration), ...this.#secrets];
-    // By its first line a private key is recognised.
+    // The `-----BEGIN` line of a private key is not masked as a secret, because the key is recognised by that
+    // line.
     this.#secrets = [...new Set(known)].filter((each) => !each.startsWith("-----")).slice(0, SECRETS_MAX);
   }
 
-  /** The fields of its line, without keys and rows. */
+  /** Returns the fields of the log line that forwards a message, with secrets and row values masked. */
   shown(source: ContainerLog["source"], { path, text: whole, isCut }: TailMessage): LogFields {
     const format = path.endsWith(".json") ? "jsonlog" : path.endsWith(".csv") ? "csvlog" : "stderr";
     const text = source === "pooler" || source === "pgbackrest" ? whole : this.#rows.shown(whole, format);
@@ -121,7 +149,7 @@ export class ContainerLogs {
     if (format !== "jsonlog")
       return isCut ? { text: masked(toLastWord(text)), isCut } : { text: masked(text) };
     const record = isCut ? null : recordIn(text);
-    // The forms of keys are those of plain text.
+    // The patterns of secrets are written for plain text, so JSON's escaped quotes are unescaped first.
     if (record === null) return { text: masked(toLastWord(text).replaceAll('\\"', '"')), isCut: true };
     const fields = Object.entries(record).map(([name, each]) => [
       name,
@@ -135,7 +163,7 @@ function toLastWord(text: string): string {
   return text.slice(0, Math.max(text.lastIndexOf(" "), text.length - CUT_WORD_MAX, 0));
 }
 
-/** Null: a crash has left half a record. */
+/** Parses a `jsonlog` line. Returns null if the line is not a complete record, as after a crash. */
 function recordIn(line: string): object | null {
   try {
     const record = parseJson(line);
@@ -145,11 +173,15 @@ function recordIn(line: string): object | null {
   }
 }
 
-// Where pgBackRest writes its logs in a container, whose /var/log may be read-only.
+// In a container /var/log may be read-only, so pgBackRest needs another directory for its logs.
 
 /**
- * A directory that the user has named stays. Otherwise pgBackRest is given one in `environment`, which counts before its files. That is not on
- * the data's volume: each command fails that cannot write its log, and a full volume is when archiving and expiry are needed most.
+ * Chooses the directory of pgBackRest's logs. A directory that the user has configured is used as it is.
+ * Otherwise a temporary directory is set in `environment`, which takes precedence over pgBackRest's
+ * configuration files.
+ *
+ * The temporary directory is not on the data volume. Every pgBackRest command fails if it cannot write its
+ * log, and archiving and expiry are needed most when that volume is full.
  */
 function placePgBackRestLogs(paths: StatePaths, environment: Environment): PgBackRestLogs {
   const named = environment["PGBACKREST_LOG_PATH"] || namedInFiles(paths, environment);
@@ -160,7 +192,10 @@ function placePgBackRestLogs(paths: StatePaths, environment: Environment): PgBac
   return { directory, isOurs: true };
 }
 
-/** A `log-path` that cannot be written has no logs to lose. */
+/**
+ * Returns the first writable `log-path` in pgBackRest's configuration files. A `log-path` that cannot be
+ * written is ignored, because it has no logs to lose.
+ */
 function namedInFiles({ configFile }: StatePaths, environment: Environment): string | undefined {
   const base = environment["PGBACKREST_CONFIG_PATH"] || "/etc/pgbackrest";
   const included = environment["PGBACKREST_CONFIG_INCLUDE_PATH"] || join(base, "conf.d");
@@ -178,7 +213,10 @@ function namedInFiles({ configFile }: StatePaths, environment: Environment): str
     .find((directory) => ifPossible(() => accessSync(directory, constants.W_OK) ?? true));
 }
 
-/** pgBackRest runs as the same user, and says itself what it needs and cannot use. */
+/**
+ * Returns null if the file access fails. The error can be ignored, because pgBackRest runs as the same user,
+ * and itself reports any file that it needs and cannot use.
+ */
 function ifPossible<T>(look: () => T): T | null {
   try {
     return look();

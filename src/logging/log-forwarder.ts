@@ -1,6 +1,9 @@
 /**
- * Copies the logs of a container's programs to its output. They go on writing files, so no reader can hold them up, and the files are the
- * buffer: a message is read only when the output has taken the one before.
+ * Copies the logs of a container's programs to the container's standard output.
+ *
+ * The programs keep writing to their files, so a slow reader of the output cannot block them. The files serve
+ * as the buffer: a message is read only after the output has accepted the previous one. The read positions
+ * are saved in a file, so that the next container continues from them.
  */
 import { type FSWatcher, watch } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
@@ -14,19 +17,28 @@ import { type ContainerLog, ContainerLogs } from "./container-logs.ts";
 import { LogTail, type TailPosition } from "./log-tail.ts";
 import type { ProcessLog } from "./process-log.ts";
 
-/** Of one log. Less than a rotation takes, so that dropped lines can still be counted. */
+/**
+ * The maximum backlog of one log, beyond which the oldest lines are dropped. It is less than the size at
+ * which a log is rotated, so that the dropped lines can still be counted.
+ */
 const UNREAD_BYTES_MAX = LOG_BYTES_MAX / 2;
-/** At the end the last lines matter most, and there is little time. */
+/** The maximum backlog of one log at shutdown, when the last lines matter most and there is little time. */
 const LAST_BYTES_MAX = 256 * 1024;
 const LAST_MS_MAX = 1_000;
-/** Only a disk that hangs takes so long. */
+/** How long a shutdown waits for the forwarder. Only a disk that hangs makes the forwarder take this long. */
 const END_MS_MAX = 3_000;
-/** Between two looks, so that a busy log is read in batches. */
+/** The time between two polls of the logs, so that a busy log is read in batches. */
 const GATHER_MS = 200;
-/** After a problem, such as a node that has no inotify watches left. */
+/**
+ * The time until the next poll after a problem, for example when the Kubernetes node has no inotify watches
+ * left.
+ */
 const RETRY_MS = 1_000;
 
-/** By the id of the log. `dropped` are lines of which the reader was not told yet. */
+/**
+ * The saved read position of each log, by the log's id. `dropped` is the number of dropped lines that have
+ * not been reported in the output yet.
+ */
 type Kept = Record<string, { readonly position: TailPosition | null; readonly dropped: number } | undefined>;
 
 interface Followed {
@@ -35,7 +47,7 @@ interface Followed {
   dropped: number;
 }
 
-/** It runs from its creation until `end`, and does nothing while no log grows. */
+/** The forwarder runs from its construction until `end` is called, and does nothing while no log grows. */
 export class LogForwarder {
   readonly #logs: ContainerLogs;
   readonly #log: ProcessLog;
@@ -44,7 +56,7 @@ export class LogForwarder {
   readonly #keptFile: string;
   readonly #kept: Kept;
   #keptText = "";
-  /** The one whose turn is next comes first. */
+  /** The logs in round-robin order. The first entry is read next. */
   readonly #followed = new Map<string, Followed>();
   readonly #watchers: FSWatcher[] = [];
   #news = Promise.withResolvers<void>();
@@ -53,7 +65,7 @@ export class LogForwarder {
   #isEnding = false;
   readonly #running: Promise<void>;
 
-  /** @param environment as for `ContainerLogs`. */
+  /** @param environment the environment of the programs, to which `ContainerLogs` may add a variable. */
   constructor(
     paths: StatePaths,
     environment: Record<string, string | undefined>,
@@ -71,7 +83,10 @@ export class LogForwarder {
     this.#running = this.#run();
   }
 
-  /** Passes on the last lines. What a stopped reader does not take is left to the next container. */
+  /**
+   * Forwards the last lines, and stops the forwarder. If the output's reader is stopped, the remaining lines
+   * are left for the next container to forward.
+   */
   async end(): Promise<void> {
     this.#isEnding = true;
     this.#news.resolve();
@@ -89,7 +104,8 @@ export class LogForwarder {
       [this.#toldProblems, this.#problems] = [this.#problems, new Set()];
       if (this.#isEnding || !isDone) continue;
       await Promise.race([this.#news.promise, ...(hasProblems ? [this.#clock.sleep(RETRY_MS)] : [])]);
-      // One event is enough, and a flood costs no more.
+      // One file event is enough to start the next poll. The watchers are closed so that a flood of events
+      // costs nothing more.
       this.#unwatch();
       if (!this.#isEnding) await this.#clock.sleep(GATHER_MS);
     }
@@ -97,7 +113,10 @@ export class LogForwarder {
     for (const { tail } of this.#followed.values()) await this.#tried(() => tail.close());
   }
 
-  /** Directories are watched anew each time, since a clone or a rehearsal replaces them. */
+  /**
+   * Finds the current logs and their new contents. The directories are watched anew each time, because a
+   * clone or a restore test replaces them.
+   */
   async #look(isLast: boolean): Promise<void> {
     this.#unwatch();
     for (const log of await this.#logs.list((directory, names) => this.#watch(directory, names))) {
@@ -118,11 +137,15 @@ export class LogForwarder {
         if (log.needsRotation === true && tail.size > LOG_BYTES_MAX)
           await new LogRotation([log.path], LOG_BYTES_MAX, this.#log).rotate();
       });
-    // After the sizes: a key is in the configuration before a command can print it.
+    // The secrets are read after the files' sizes. A secret is in the configuration before a command can
+    // print it, so every secret within those sizes is then known.
     await this.#logs.learnSecrets();
   }
 
-  /** The logs take turns. @returns false if there is more, and it is time for another look. */
+  /**
+   * Forwards messages from the logs in round-robin order.
+   * @returns false if unread messages remain, and it is time for another poll.
+   */
   async #forward(isLast: boolean): Promise<boolean> {
     const { output } = this.#log;
     const untilMs = this.#clock.nowMs() + (isLast ? LAST_MS_MAX : GATHER_MS);
@@ -150,7 +173,7 @@ export class LogForwarder {
     await Promise.race([caughtUp, this.#clock.sleep(Math.max(0, untilMs - this.#clock.nowMs()))]);
   }
 
-  /** @returns whether this log may have more. */
+  /** Forwards one batch of a log's messages. @returns whether this log may have more unread messages. */
   async #pass(followed: Followed, isLast: boolean): Promise<boolean> {
     const { tail, dropped, log } = followed;
     const { source } = log;
@@ -164,12 +187,15 @@ export class LogForwarder {
       workedMs += this.#clock.nowMs() - fromMs;
       return true;
     }, isLast);
-    // This thread has the supervisor's work to do, and the processor is PostgreSQL's.
+    // Sleep for as long as the forwarding took, because this thread also does the supervisor's work, and
+    // PostgreSQL needs the CPU.
     if (workedMs >= 1 && !isLast) await this.#clock.sleep(workedMs);
     return hasRead || this.#log.output.isBehind;
   }
 
-  /** It is not synced, and neither are the logs. */
+  /**
+   * Saves the read positions if they have changed. The file is not synced to disk, and neither are the logs.
+   */
   async #keep(): Promise<void> {
     for (const [id, { tail, dropped }] of this.#followed)
       this.#kept[id] = { position: tail.position, dropped };
@@ -187,7 +213,8 @@ export class LogForwarder {
       });
       this.#watchers.push(watcher.on("error", () => this.#news.resolve()));
     } catch (error) {
-      // Its creation shows in a log or a directory that is watched.
+      // A missing directory is no problem. Its creation causes a change in a log or in another directory that
+      // is watched.
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") this.#note(messageOf(error));
     }
   }
@@ -196,7 +223,10 @@ export class LogForwarder {
     for (const watcher of this.#watchers.splice(0)) watcher.close();
   }
 
-  /** One log that cannot be read holds up no other. */
+  /**
+   * Runs `work`, and reports an error instead of throwing it, so that one unreadable log does not block the
+   * others.
+   */
   async #tried<T>(work: () => Promise<T>): Promise<T | null> {
     try {
       return await work();
@@ -206,7 +236,7 @@ export class LogForwarder {
     }
   }
 
-  /** It is said once while it lasts. */
+  /** Logs a problem only once for as long as the problem lasts. */
   #note(problem: string): void {
     if (!this.#toldProblems.has(problem) && !this.#problems.has(problem))
       this.#log.warn("log.forwarding.problem", { problem });

@@ -1,44 +1,65 @@
-/** Standard output for a log. Its reader may be slow or stopped, and no thread waits for it. */
+/**
+ * Writes a log to standard output without blocking. The output's reader may be slow or stopped, and no thread
+ * waits for that reader.
+ */
 import { fstatSync, writeSync } from "node:fs";
 import { isWritable } from "../supervisor/process/libc.ts";
 
 const STANDARD_OUTPUT = 1;
-/** Beyond this size lines are dropped, except the newest: those say why a process ends. */
+/**
+ * The maximum size of the queue of unwritten lines. Beyond this size lines are dropped, except for the newest
+ * lines, which say why a process exits.
+ */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 const NEWEST_LINES = 20;
-/** `PIPE_BUF`: a pipe or a socket that is writable takes so much without waiting, even if its descriptor is a blocking one. */
+/**
+ * The value of `PIPE_BUF`. A writable pipe or socket accepts this number of bytes without blocking, even if
+ * its file descriptor is in blocking mode.
+ */
 const PIECE_BYTES = 4_096;
 const RETRY_MS = { first: 2, last: 500 };
-/** At the end of the process, for all that is left. */
+/** How long an exiting process waits for the reader to accept all remaining lines. */
 const LAST_MS_MAX = 2_000;
 
-/** A line is written at once if there is room, so the one that says why a process ends is there before it does. */
+/**
+ * A line is written immediately if the output can accept it, so the line that says why a process exits is
+ * written before the exit.
+ */
 export class LogOutput {
   readonly #onDropped: (lines: number) => void;
-  /** Another process may append to the same file, and must not come between two pieces of a line. */
+  /**
+   * A line is written to a regular file in one piece, because another process may append to the same file,
+   * and must not write between two pieces of the line.
+   */
   readonly #pieceBytes = fstatSync(STANDARD_OUTPUT).isFile() ? Number.POSITIVE_INFINITY : PIECE_BYTES;
   readonly #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
-  /** They come after the dropped ones. */
+  /**
+   * The newest lines that arrived while the queue was full. They are written after the notice about the
+   * dropped lines.
+   */
   readonly #newest: string[] = [];
   #dropped = 0;
   #retry: Timer | null = null;
   #retryMs = RETRY_MS.first;
-  /** Called when lines had to wait, and none does any more. */
+  /** Called when lines had to wait for the reader, and all of them have been written. */
   onCaughtUp = (): void => undefined;
 
-  /** @param onDropped called in the place of the dropped lines, when there is room again. */
+  /**
+   * @param onDropped called with the number of dropped lines when the queue has free space again, so that a
+   * notice can be logged in their place.
+   */
   constructor(onDropped: (lines: number) => void) {
     this.#onDropped = onDropped;
   }
 
-  /** Lines wait for the reader. */
+  /** Whether any lines are waiting for the reader. */
   get isBehind(): boolean {
     return this.#unwritten.length > 0;
   }
 
   write(line: string): void {
-    // A thread that is busy logging runs no timer.
+    // Flush here too, because the retry timer does not fire while the thread is busy logging.
     this.#flush();
     if (this.#newest.length > 0 || this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
       this.#newest.push(line);
@@ -52,10 +73,11 @@ export class LogOutput {
     this.#retryLater();
   }
 
-  /** For the end of the process: waits briefly for the reader. */
+  /** Waits briefly for the reader to accept the remaining lines. Call it when the process exits. */
   finish(): void {
     const untilMs = performance.now() + LAST_MS_MAX;
-    // A signal ends a wait early. What is writable and takes nothing is full or gone.
+    // A signal interrupts the wait early, so the wait is repeated. If the output is writable and accepts
+    // nothing, its disk is full or its reader is gone.
     while (this.isBehind && performance.now() < untilMs)
       if (isWritable(STANDARD_OUTPUT, RETRY_MS.last) && !this.#flush()) return;
   }
@@ -71,7 +93,10 @@ export class LogOutput {
     }, this.#retryMs).unref();
   }
 
-  /** @returns whether anything was written. */
+  /**
+   * Writes as much of the queue as the output accepts without blocking.
+   * @returns whether anything was written.
+   */
   #flush(): boolean {
     const before = this.#unwrittenBytes;
     for (let [bytes] = this.#unwritten; bytes !== undefined; [bytes] = this.#unwritten) {
@@ -97,7 +122,8 @@ export class LogOutput {
     try {
       return writeSync(STANDARD_OUTPUT, bytes, 0, Math.min(bytes.length, this.#pieceBytes));
     } catch {
-      // A full disk, or a reader that is gone, must not stop the work that the line is about. The line waits, as for a slow reader.
+      // A full disk or a reader that is gone must not stop the work that is being logged. The line stays in
+      // the queue, as it does for a slow reader.
       return 0;
     }
   }

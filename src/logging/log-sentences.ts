@@ -1,7 +1,13 @@
-/** The sentences of log lines that bring none. A sentence gives the fact, and the line's `error`, `problem` or `why` gives the cause. */
+/**
+ * Readable sentences for the log lines that have no sentence of their own. The sentence states what happened,
+ * and the line's `error`, `problem` or `why` field gives the cause.
+ */
 import type { LogFields } from "../base/log.ts";
 
-/** The first pattern that matches the end of the event's name counts. `{name}` stands for a field of the line. */
+/**
+ * The first pattern that matches the end of the event's name applies. In a sentence, `{name}` is replaced by
+ * the line's field of that name.
+ */
 const SENTENCES = Object.entries({
   "^member.started": "guacamole {version} has started.",
   "(consensus.fa.*|fatal|start-failed|raft.removed|disk.(full|room)|undecided|not-drained)": "{message}",
@@ -111,7 +117,10 @@ const SENTENCES = Object.entries({
     "A step of guacamole's own work failed.",
 }).map(([pattern, sentence]) => ({ pattern: new RegExp(`${pattern}$`), sentence }));
 
-/** Undefined: the line is a routine step, whose name says enough. */
+/**
+ * Returns the sentence for a log line. Returns undefined for a routine step, for which the event's name says
+ * enough.
+ */
 export function sentenceOf(event: string, fields: LogFields): string | undefined {
   const own = fields["text"] ?? fields["warning"] ?? fields["remark"];
   if (typeof own === "string") return own;

@@ -1,38 +1,60 @@
-/** One log that another process writes, read message by message through its rotations. Unread messages wait in the file. */
+/**
+ * Reads a log that another process writes, message by message, and follows the log through its rotations.
+ * Unread messages stay in the file, and are not buffered in memory.
+ */
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { nullIfAbsent } from "../postgres/log-ends.ts";
 
-/** Of a longer message only the beginning is passed on: the cost of masking grows faster than the length. */
+/**
+ * A longer message is truncated to this size, because the cost of masking secrets grows faster than the
+ * message's length.
+ */
 export const MESSAGE_BYTES_MAX = 16 * 1024;
 const READ_BYTES = 4 * MESSAGE_BYTES_MAX;
 const SKIPPED_BYTES = 1024 * 1024;
-/** The first line's time and process tell a file from what it had before it was emptied. */
+/**
+ * The number of bytes at the start of a file that identify its contents. The time and process id in the first
+ * line distinguish the file from what it held before it was truncated.
+ */
 const HEAD_BYTES = 128;
-/** Of a file that is older than its reader, and has no position. */
+/**
+ * How many bytes are read from the end of a file that is older than its reader, and for which no position was
+ * saved.
+ */
 const EARLIER_BYTES = 64 * 1024;
 const NEWLINE = 10;
 
-/** PostgreSQL and pgBackRest indent the further lines of a message. In `csvlog` each record begins with its time. */
+/**
+ * Patterns for the newline that ends a message. PostgreSQL and pgBackRest indent the continuation lines of a
+ * message. In `csvlog`, each record starts with its timestamp.
+ */
 const MESSAGE_END = { plain: /\n(?![\t ])/g, csv: /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,|$)/g };
 
-/** Where the next reader goes on. */
+/** The position in a log at which reading continues, also in the next process. */
 export interface TailPosition {
   readonly path: string;
+  /** The first bytes of the file in hexadecimal, by which a truncation is detected. */
   readonly head: string;
   readonly offset: number;
-  /** The offset is in a message whose beginning was cut off or dropped. */
+  /**
+   * True if the offset is in the middle of a message that was truncated, or whose beginning was dropped. The
+   * rest of that message is skipped.
+   */
   readonly isInside: boolean;
 }
 
-/** A message without its last newline. Bytes that are not UTF-8 have become U+FFFD. */
+/** One message, without its final newline. Bytes that are not valid UTF-8 are replaced by U+FFFD. */
 export interface TailMessage {
   readonly path: string;
   readonly text: string;
   readonly isCut: boolean;
 }
 
-/** An open file stays readable when it is removed, as a rehearsal's log is right after its last line. */
+/**
+ * One file of the log. The file is held open, because an open file stays readable after it is removed, and a
+ * restore test's log is removed right after its last line.
+ */
 interface Part {
   readonly file: FileHandle;
   readonly inode: number;
@@ -41,14 +63,17 @@ interface Part {
   at: TailPosition;
 }
 
-/** Its calls must not overlap. */
+/** Calls of this class's methods must not overlap. */
 export class LogTail {
-  /** The oldest first. Only the last one still grows. */
+  /** The open files of the log, oldest first. Only the last file still grows. */
   readonly #parts: Part[] = [];
   readonly #sinceMs: number;
   #kept: TailPosition | null;
 
-  /** @param sinceMs a file that was made after this wall time is read from its beginning. */
+  /**
+   * @param kept the position that an earlier reader has saved, or null.
+   * @param sinceMs a file that was created after this wall-clock time is read from its beginning.
+   */
   constructor(kept: TailPosition | null, sinceMs: number) {
     this.#kept = kept;
     this.#sinceMs = sinceMs;
@@ -58,19 +83,24 @@ export class LogTail {
     return this.#parts[0]?.at ?? this.#kept;
   }
 
-  /** Of the file that grows, at the last look. */
+  /** The size of the file that still grows, as of the last poll. */
   get size(): number {
     return this.#parts.at(-1)?.size ?? 0;
   }
 
-  /** Finds out what is new. @param path where the log is written now. While there is no such file, the former one counts. */
+  /**
+   * Checks for new contents and for rotations.
+   * @param path the file to which the log is currently written. While that file does not exist, the previous
+   * file is still followed.
+   */
   async look(path: string): Promise<void> {
     if (this.#kept !== null) await this.#add(this.#kept.path, this.#kept);
     this.#kept = null;
     await this.#add(path, null);
     for (const part of [...this.#parts]) {
       if (await isAsBefore(part)) continue;
-      // `LogRotation` has copied it, and emptied it.
+      // `LogRotation` has copied the file to `<path>.1`, and truncated the original. The unread rest is in
+      // the copy.
       const copy = await openPart(`${part.at.path}.1`, part.at);
       if (copy !== null && (await isAsBefore(copy))) this.#parts.splice(this.#parts.indexOf(part), 0, copy);
       else await copy?.file.close();
@@ -83,7 +113,10 @@ export class LogTail {
     }
   }
 
-  /** Drops the oldest unread lines, until at most so many bytes are left. @returns their number. */
+  /**
+   * Drops the oldest unread lines, until at most `bytesMax` unread bytes remain.
+   * @returns the number of dropped lines.
+   */
   async dropBeyond(bytesMax: number): Promise<number> {
     let excess = this.#parts.reduce((sum, { size, at }) => sum + size - at.offset, -bytesMax);
     let lines = 0;
@@ -91,7 +124,8 @@ export class LogTail {
       while (excess > 0 && part.at.offset < part.size) {
         const bytes = await bytesOf(part, part.at.offset, Math.min(excess, SKIPPED_BYTES) + READ_BYTES);
         if (bytes.length === 0) return lines;
-        // Without its beginning, the rest of a message could not be masked.
+        // Drop up to the end of a message, because the rest of a message could not be masked without its
+        // beginning.
         const [end] = messageEnds(part, bytes, excess - 1);
         const dropped = bytes.subarray(0, end);
         for (let at = dropped.indexOf(NEWLINE); at !== -1; at = dropped.indexOf(NEWLINE, at + 1)) lines += 1;
@@ -103,11 +137,11 @@ export class LogTail {
   }
 
   /**
-   * Passes on some of the unread messages.
+   * Passes a batch of unread messages to `take`.
    *
-   * @param take false: not now, and the message stays unread.
-   * @param isLast nothing more will be written, so a line needs no end.
-   * @returns whether it has got further.
+   * @param take returns false if it cannot accept the message now. The message then stays unread.
+   * @param isLast true if nothing more will be written, so that the last line needs no newline.
+   * @returns whether the read position has advanced.
    */
   async read(take: (message: TailMessage) => boolean, isLast: boolean): Promise<boolean> {
     const part = this.#parts.find(({ at, size }) => at.offset < size);
@@ -116,11 +150,12 @@ export class LogTail {
     const bytes = await bytesOf(part, offset, READ_BYTES);
     const isAtEnd = bytes.length < READ_BYTES;
     const ends = messageEnds(part, bytes, 0);
-    // What comes next may continue that message.
+    // The bytes after this buffer may continue the buffer's last message.
     if (!isAtEnd && ends.at(-1) === bytes.length) ends.pop();
     const isWhole = isAtEnd && (isLast || part.isRemoved || part !== this.#parts.at(-1));
     const isHuge = !isAtEnd && ends.length === 0;
-    // Its last byte is read again, since it may be the newline that ends it.
+    // The message is larger than the buffer. The buffer's last byte is read again, because it may be the
+    // newline that ends the message.
     if (isHuge) ends.push(bytes.length - 1);
     else if (isWhole && (ends.at(-1) ?? 0) < bytes.length) ends.push(bytes.length);
     let from = 0;
@@ -145,7 +180,8 @@ export class LogTail {
     if (part === null) return;
     const last = this.#parts.at(-1);
     if (part.inode === last?.inode) return part.file.close();
-    // A rewind or a clone puts a copy of the collector's file in its place.
+    // A rewind or a clone replaces the logging collector's file with a copy. Reading continues at the same
+    // position in that copy.
     if (last?.at.path === path && last.at.head !== "" && (await isAsBefore({ ...part, at: last.at }))) {
       this.#parts.splice(-1, 1, { ...part, at: last.at });
       return last.file.close();
@@ -158,7 +194,8 @@ export class LogTail {
 }
 
 async function openPart(path: string, at: TailPosition): Promise<Part | null> {
-  // `log_filename` may name a pipe, or a link such as /dev/stdout, which would be this process's own output.
+  // `log_filename` may name a pipe, or a symbolic link such as /dev/stdout, which would be this process's own
+  // output. Neither is read.
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
     (error: NodeJS.ErrnoException) => (error.code === "ELOOP" ? null : nullIfAbsent(error)),
   );
@@ -169,13 +206,16 @@ async function openPart(path: string, at: TailPosition): Promise<Part | null> {
   return null;
 }
 
-/** The offsets after the messages that end at `from` or later. */
+/** Returns the offset in `bytes` after each message that ends at `from` or later. */
 function messageEnds({ at }: Part, bytes: Buffer, from: number): number[] {
   const form = at.path.endsWith(".csv") ? MESSAGE_END.csv : MESSAGE_END.plain;
   return [...bytes.toString("latin1", from).matchAll(form)].map(({ index }) => from + index + 1);
 }
 
-/** Notes its size and its head. False: it was emptied. */
+/**
+ * Updates the file's recorded size and first bytes.
+ * @returns false if the file was truncated since the last check.
+ */
 async function isAsBefore(part: Part): Promise<boolean> {
   const { size, nlink } = await part.file.stat();
   part.size = size;

@@ -1,7 +1,11 @@
 import { plainValue } from "../base/plain-text.ts";
 import { type LogFormat, type LogLevel, type ProcessLog, processLog } from "./process-log.ts";
 
-/** This process's log, as GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT want it. @param bound fields of every line. */
+/**
+ * Opens this process's log, with the level and format that GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT
+ * specify.
+ * @param bound the fields that are added to every line.
+ */
 export function openLog(bound: Readonly<Record<string, unknown>>): ProcessLog {
   return processLog(logLevel(), logFormat(), bound);
 }

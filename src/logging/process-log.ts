@@ -11,14 +11,20 @@ export type LogLevel = (typeof LEVELS)[number];
 
 export type LogFormat = "json" | "text";
 
-/** The log of a process, which can carry those of other programs. */
+/** The log of a process, which can also carry the messages of other programs. */
 export interface ProcessLog extends Log {
-  /** A message of another program. That program's settings decide what is logged, so it is written at any level, and whole. */
+  /**
+   * Writes a message of another program. That program's settings decide what is logged, so the message is
+   * written whatever this log's level is, and is not shortened.
+   */
   forwarded(fields: LogFields): void;
   readonly output: LogOutput;
 }
 
-/** An event per line on standard output: `time`, `level`, `event`, and the fields of the event. */
+/**
+ * Creates a log that writes one event per line to standard output, with `time`, `level`, `event`, and the
+ * fields of the event.
+ */
 export function processLog(
   level: LogLevel,
   format: LogFormat,
@@ -61,20 +67,28 @@ function withShortTexts(fields: LogFields): LogFields {
   );
 }
 
-/** Whether standard output goes to systemd's journal, which the variable names by its device and inode. */
+/**
+ * Checks whether standard output goes to systemd's journal.
+ * @param stream the value of `JOURNAL_STREAM`, which has the device and inode of the journal's stream.
+ */
 function isJournal(stream: string | undefined): boolean {
   if (stream === undefined) return false;
   const { dev, ino } = fstatSync(1);
   return stream === `${dev}:${ino}`;
 }
 
-/** By pino's numbers for its levels: what syslog(3) calls debug, informational, warning and error. */
+/**
+ * Maps pino's level numbers to the priorities that syslog(3) calls debug, informational, warning and error.
+ */
 const PRIORITIES: Readonly<Record<number, number>> = { 20: 7, 30: 6, 40: 4, 50: 3 };
 
-/** The journal takes the priority from before the line (sd-daemon(3)), and `journalctl -p warning` finds it. */
+/**
+ * Returns the destination to which pino writes. For the journal, each line is prefixed with its priority
+ * (sd-daemon(3)), so that `journalctl -p warning` finds the line.
+ */
 function toLines(output: { write(line: string): unknown }, format: LogFormat, isJournal: boolean) {
   return {
-    // pino notes the level of each line here before it writes it.
+    // This flag makes pino set `lastLevel` to the level of each line before it writes the line.
     [Symbol.for("pino.metadata")]: true,
     lastLevel: 30,
     write(json: string): void {

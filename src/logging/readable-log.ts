@@ -1,14 +1,23 @@
-/** Makes a log readable for people: a line begins with a sentence, and a failure that repeats is logged at its beginning and its end. */
+/**
+ * Makes a log readable for people. A line starts with a sentence, and a failure that repeats is logged only
+ * when it first occurs and when it has stopped.
+ */
 import type { Log, LogFields } from "../base/log.ts";
 import { sentenceOf } from "./log-sentences.ts";
 
-/** These events, and decisions with these reasons, only repeat what the lines beside them say. */
+/**
+ * These events, and decisions with the reasons in `BOOKKEEPING`, only repeat what neighbouring lines say.
+ * They are logged at the debug level.
+ */
 const CHATTER = /^(member\.acted|raft\.timing-changed)$/;
 const BOOKKEEPING =
   /^(history-told|operation-(progress|done)|cohort-settl(ing|ed)|promotion-seen|not-leader)$/;
-/** Failures are known by their names. Each line of the audit trail and of a hook is a record of its own. */
+/**
+ * Matches the names of the events that are failures. Audit and hook events are excluded, because each of
+ * their lines is a separate record.
+ */
 const FAILURE = /^(?!audit\.|hook\.).*[.-](not-.*|failed|refused|unknown|unreadable|problem)$/;
-/** A failure has ended once it has not been repeated for so long. */
+/** A failure is considered over once it has not been repeated for this time. */
 const QUIET_MS = 60_000;
 
 export function readableLog(log: Log): Log {
@@ -20,7 +29,8 @@ export function readableLog(log: Log): Log {
       const key = FAILURE.test(event) ? [event, ...Object.values(fields)].join("\n") : null;
       const before = key === null ? undefined : failures.get(key);
       const isChatter = CHATTER.test(event) || BOOKKEEPING.test(String(fields["reason"]));
-      // Collectors take a `text` beside a `source` for a line of that program.
+      // Log collectors take a `text` field next to a `source` field for a line of that source program, so
+      // this event uses `message`.
       const sentence = event === "log.dropped" ? { message: text } : { text };
       if (before === undefined) log[isChatter ? "debug" : level](event, { ...sentence, ...fields });
       if (key === null) return;

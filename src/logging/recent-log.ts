@@ -4,7 +4,10 @@ import { shortened } from "../base/shortened.ts";
 
 const KEPT_CHARACTERS = 512 * 1024;
 
-/** A log that remembers its latest lines, for a support bundle: a member can read back neither a container's output nor, as a rule, the journal. */
+/**
+ * Wraps a log so that it remembers its latest lines for a support bundle. A member cannot read back a
+ * container's output, and usually cannot read the journal either.
+ */
 export function rememberingLog(log: Log, clock: Clock): Log & { recent(): string } {
   const lines: string[] = [];
   let characters = 0;
@@ -28,7 +31,7 @@ function lineOf(head: LogFields, fields: LogFields = {}): string {
   try {
     return `${JSON.stringify({ ...head, ...fields, ...head }, shown)}\n`;
   } catch {
-    // Fields that refer to each other must not stop the work that the line is about.
+    // Fields with circular references must not stop the work that is being logged.
     return `${JSON.stringify(head)}\n`;
   }
 }

@@ -1,5 +1,6 @@
 /**
- * The connection to a syslog daemon. A message that cannot be handed over rejects. Nothing is kept here, and every wait has a limit.
+ * The connection to a syslog daemon. `send` rejects if a message cannot be handed over. This file queues no
+ * messages, and every wait has a timeout.
  */
 
 import { createSocket } from "node:dgram";
@@ -15,10 +16,10 @@ import { openDatagram, sendDatagram } from "../supervisor/process/libc.ts";
 
 const CONNECT_MS = 5_000;
 const SEND_MS = 5_000;
-/** How often a daemon that reads slowly is tried again. */
+/** The time between two attempts to send to a daemon that reads slowly. */
 const RETRY_MS = 10;
 
-/** @throws {Error} that says why the daemon cannot be reached. */
+/** @throws {Error} with the reason why the daemon cannot be reached. */
 export function openSyslog({ target, caFile }: SyslogConfig, clock: Clock): Promise<SyslogLink> {
   if (target.kind === "unix") return openUnix(target.path, clock);
   if (target.kind === "udp") return openUdp(target, clock);
@@ -54,7 +55,8 @@ async function openUdp({ host, port }: Remote, clock: Clock): Promise<SyslogLink
   const socket = createSocket({ type: host.includes(":") ? "udp6" : "udp4" });
   let failure: Error | null = null;
   let isOpen = true;
-  // An earlier message may have reached nobody: the next send reports it.
+  // An error event means that an earlier message may not have been delivered. The next `send` reports the
+  // error.
   socket.on("error", (error) => {
     failure = error;
   });
@@ -89,7 +91,10 @@ interface Stream {
   terminate(): void;
 }
 
-/** Over TLS the daemon's certificate must be signed by the CA, for the daemon's name. */
+/**
+ * Connects over TCP or TLS. Over TLS, the daemon's certificate must be signed by the CA, and be issued for
+ * the daemon's host name.
+ */
 async function openStream(
   { kind, host, port }: Remote,
   caFile: string | null,
@@ -103,7 +108,7 @@ async function openStream(
     state.onDrain();
   };
   ready.promise.catch(() => {
-    // Nobody may be waiting when the connection fails: the next send reports it.
+    // Nobody may be awaiting this promise when the connection fails. The next `send` reports the failure.
   });
   const tls = kind === "tls" ? { serverName: host, ...authorityIn(caFile) } : null;
   const connecting = Bun.connect({
@@ -168,7 +173,10 @@ async function writeAll(
   }
 }
 
-/** @throws if the file is missing or holds no certificate. */
+/**
+ * Returns the TLS options with the CA certificates from the file.
+ * @throws if the file is missing or contains no certificate.
+ */
 function authorityIn(caFile: string | null): { readonly ca?: string } {
   if (caFile === null) return {};
   const text = readTextFile(caFile);

@@ -1,11 +1,16 @@
-/** A line of the log for people: what the JSON line says, without its punctuation. */
+/**
+ * Converts a JSON log line into a line for people, which has the same contents without JSON's punctuation.
+ */
 export function textLine(json: string): string {
   const { level, time, event, ...fields } = JSON.parse(json) as Readonly<Record<string, unknown>>;
   const shown = Object.entries(fields).map(([name, value]) => `${name}=${textOf(value)}`);
   return `${[time, String(level).toUpperCase().padEnd(5), event, ...shown].join(" ")}\n`;
 }
 
-/** Quoted if it could be read otherwise, or would control a terminal. */
+/**
+ * Formats a field's value. The value is quoted if it would be ambiguous otherwise, or if it has characters
+ * that would control a terminal.
+ */
 function textOf(value: unknown): string {
   return typeof value === "string" && /^[^\s"=\p{Cc}]+$/u.test(value) ? value : JSON.stringify(value);
 }

@@ -1,4 +1,4 @@
-/** What the API asks of its member. */
+/** Builds the ports through which the API reaches its member process. */
 
 import { randomBytes } from "node:crypto";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
@@ -12,7 +12,10 @@ import { signRole } from "../peer/role-certificate.ts";
 import { newId, newSecret } from "../system/system-random.ts";
 import type { ControlPlane } from "./control-plane.ts";
 
-/** The member as it is at the moment of a request. */
+/**
+ * The parts of the member process that the API uses. Most are functions, so that each request sees the
+ * member's current state.
+ */
 export interface ServedMember
   extends Pick<
     ApiPorts,
@@ -29,13 +32,13 @@ export interface ServedMember
     | "admit"
     | "answerDiscovery"
   > {
-  /** Null: it is starting, or belongs to no cluster. */
+  /** Returns the control plane. Null while it is starting, or if the member belongs to no cluster. */
   readonly plane: () => ControlPlane | null;
   readonly certificateListener: () => ClientCertificateListener | null;
   readonly syslogForwarder: SyslogForwarder | null;
 }
 
-/** As `createApi` takes them. */
+/** Returns the ports that `createApi` takes. */
 export function apiPorts(
   { config, version, clock, log }: MemberProcessOptions,
   { plane, certificateListener, syslogForwarder, ...member }: ServedMember,

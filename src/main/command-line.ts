@@ -1,8 +1,8 @@
 /**
- * Reads what the binary was asked to do, and wires the real world to it.
+ * Dispatches the binary's command line, and supplies the commands with the real terminal, clock and files.
  *
- * What a command needs is loaded when it is given, so that a supervisor, which lives as long as its PostgreSQL, does not
- * carry what only a member needs.
+ * Each command's code is imported only when that command runs. So a supervisor, which runs as long as its
+ * PostgreSQL, does not hold code in memory that only a member needs.
  */
 
 import { RELEASE } from "../base/version.ts";
@@ -72,14 +72,14 @@ const ports: CliPorts = {
   },
 };
 
-/** @returns the exit code. */
+/** Runs the command that `argv` names. @returns the exit code. */
 export async function main(argv: readonly string[]): Promise<number> {
   if (argv[0] === REHEARSAL_JOB) {
     const { runRehearsalJob } = await import("../supervisor/backup/rehearsal-job.ts");
     await runRehearsalJob(systemClock, shutdownSignal);
     return 0;
   }
-  // For the chart's hooks. It is no command for users.
+  // The Helm chart's hooks run this command. It is not meant for users.
   if (argv[0] === "helm-hook") {
     const { runHelmHook } = await import("../host/kubernetes/helm-hook.ts");
     const exitCode = await runHelmHook(argv.slice(1), process.env, systemClock, (line) =>

@@ -1,5 +1,6 @@
 /**
- * What a member runs once it belongs to a cluster: consensus, the loops that look and decide, and what they are given.
+ * Starts and stops a member's control plane, which runs once the member belongs to a cluster: consensus, the
+ * member's loop, the leader's loop, the side loops, and their dependencies.
  */
 
 import { readlinkSync } from "node:fs";
@@ -66,7 +67,10 @@ import { newId, systemRandom } from "../system/system-random.ts";
 import { type DeclaredLoops, declareLoops, type LoopParts } from "./loops.ts";
 import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 
-/** Certificates can wait: it is asked again at their next look. */
+/**
+ * How long the certificate manager waits to confirm that its cluster state is up to date. The limit can be
+ * short, because certificates are not urgent, and the next check asks again.
+ */
 const UP_TO_DATE_DEADLINE_MS = 2_000;
 const PASSWORD_DEADLINE_MS = 5_000;
 
@@ -76,33 +80,42 @@ export interface ControlPlane extends CalledMember, DeclaredLoops {
   readonly memberLoop: MemberLoop;
   readonly leaderLoop: LeaderLoop;
   readonly ask: Ask;
-  /** Before this process ends, since its host may be going down: poolers send their readers to another server. */
+  /**
+   * Makes the poolers move their readers from this standby to another server. Called before this process
+   * exits, since its host may be going down.
+   */
   readonly sendReadersAway: () => Promise<void>;
   readonly measureHost: () => Promise<HostMeasures>;
   readonly walTimes: WalTimes;
 }
 
-/** What the process has already. */
+/** What the member process has set up before it starts the control plane. */
 export interface Dependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
   readonly sideLoops: SideLoops;
-  /** Reads this member's own API, as `Api.view` does. */
+  /** Reads a document from this member's own API, as `Api.view` does. */
   readonly view: (path: string) => Promise<Response>;
   readonly asOwner: LoopParts["asOwner"];
-  /** Where client certificates are taken. Null: the host's file names no port. */
+  /**
+   * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
+   * it.
+   */
   readonly certificateListener: ClientCertificateListener | null;
-  /** The owner's certificate for the API; null: there is none. */
+  /** The API certificate that the host's owner supplies. Null if there is none. */
   readonly own: OwnCertificateFiles | null;
-  /** Brings the audit trail to a syslog daemon. Null: the host's file names none. */
+  /** Forwards the audit trail to a syslog daemon. Null if the host's configuration file names no daemon. */
   readonly syslogForwarder: SyslogForwarder | null;
   readonly onFatal: (exitCode: number, message: string) => void;
-  /** Ends the wait for the first state. */
+  /** Aborts the wait for the first cluster state. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves with everything running. @throws {CannotStart} with everything closed again, so that it can be called once more. */
+/**
+ * Starts consensus and all loops, and resolves once they run.
+ * @throws {CannotStart} after closing everything again, so that the start can be repeated.
+ */
 export async function startControlPlane(
   options: MemberProcessOptions,
   dependencies: Dependencies,
@@ -121,12 +134,16 @@ export async function startControlPlane(
   }
 }
 
-/** Its file is often a copy of a living host's, whose hooks move addresses, whose receivers wake people, and whose tool writes to the storage. */
+/**
+ * Returns the configuration without hooks, notifications and backup tool, for a host of a disaster recovery
+ * drill. Such a host's configuration file is often copied from a production host, whose hooks move addresses,
+ * whose notifications wake people, and whose backup tool writes to the real storage.
+ */
 function hostOfDrill({ postgres, ...config }: MemberConfig): MemberConfig {
   return { ...config, hooks: null, notify: null, postgres: postgres && { ...postgres, backupTool: null } };
 }
 
-/** No loop is started before the last step that can fail. */
+/** Creates and starts all loops. No loop is started until the last step that can fail has succeeded. */
 async function startLoops(
   options: MemberProcessOptions,
   dependencies: Dependencies,
@@ -139,7 +156,8 @@ async function startLoops(
   const stateDirectory = config.postgres && statePaths(config.postgres.dataDir).stateDirectory;
   const { memberId, listener, certificateListener, own, syslogForwarder, sideLoops } = dependencies;
   const certificates = keepCertificates(options, dependencies, consensus, supervisor);
-  // First: after a long absence the certificate may have ended.
+  // The certificates are checked first, because this member's certificate may have expired during a long
+  // absence.
   await certificates.look();
   const material = apiTls(readMemberTls(config.dataDir), own?.present ?? null);
   const shown = await listener.renewTls(material);
@@ -271,7 +289,8 @@ async function startLoops(
   ].filter((loop) => loop !== null);
   sideLoops.calmMs = () => calmMsOf(consensus.state.spec.timing);
   sideLoops.add(...loops);
-  // First, so that it hears first of each step of a failover.
+  // The member's loop starts first, so that it is the first listener to be notified of each step of a
+  // failover.
   memberLoop.start();
   sideLoops.start(consensus);
   leaderLoop.start();
@@ -308,7 +327,9 @@ function notInForceOn(
   return clauses.length === 0 ? null : clauses;
 }
 
-/** Nothing is decided or done any more; consensus and PostgreSQL go on. */
+/**
+ * Stops all loops, so that this member decides and does nothing more. Consensus and PostgreSQL keep running.
+ */
 export async function stopLoops(
   { leaderLoop, memberLoop, loops }: ControlPlane,
   sideLoops: SideLoops,
@@ -343,7 +364,10 @@ async function openConsensus(
   );
 }
 
-/** The CAs that it trusts are in the spec, and may change at any time. */
+/**
+ * Opens the listener for client certificates. Returns a side loop that keeps its trusted CAs current, because
+ * they are in the spec and may change at any time.
+ */
 function openClientCertificateListener(
   certificateListener: ClientCertificateListener,
   consensus: MemberConsensus,
@@ -370,7 +394,8 @@ function keepCertificates(
       consensus.raft.leaderId !== null &&
       (await consensus.barrier(UP_TO_DATE_DEADLINE_MS)).kind === "reached",
     own,
-    // PostgreSQL keeps lists that the configuration no longer names while the file of the CAs is unusable.
+    // While the CA file is unusable, PostgreSQL keeps using revocation lists that the configuration no longer
+    // names.
     needsLists: () =>
       config.postgres?.ownTls?.clients?.crlFile != null || supervisor?.ownTls?.hasClientRevocations === true,
     takers: [
@@ -439,13 +464,14 @@ function beginIncarnationOf({
   try {
     return { life: number, upgradedAtMs: noteUpgrade(config.dataDir, life, wallMs) };
   } catch (error) {
-    // A full disk must not keep a member from starting: the way back stays open longer.
+    // A full disk must not keep a member from starting. The upgrade is dated now instead, so a downgrade
+    // stays possible for longer.
     log.warn("member.upgrade-not-kept", { problem: String(error) });
     return { life: number, upgradedAtMs: wallMs };
   }
 }
 
-/** To this member itself, as a call would bring it to another. */
+/** Grants a lease to this member itself. Any other member would receive the grant through a call. */
 function takeLease(memberLoop: MemberLoop, grant: LeaseGrant, log: Log): void {
   memberLoop.takeLease(grant).catch((error: unknown) => {
     log.warn("member.lease-lost", { epoch: grant.epoch, error: String(error) });

@@ -1,4 +1,7 @@
-/** Entry file of the supervisor's disk thread. The compiled binary needs its workers beside its own entry file. */
+/**
+ * The entry file of the supervisor's disk thread. It is in this folder because the compiled binary needs its
+ * workers beside its own entry file.
+ */
 
 import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";

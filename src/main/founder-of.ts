@@ -1,4 +1,7 @@
-/** What finds or forms the cluster, with the member's own API as its hands: it can do what a person on this host can, and no more. */
+/**
+ * Creates the component that bootstraps the cluster: it finds an existing cluster or forms a new one. It acts
+ * only through the member's own API, so it can do what a person on this host can do, and no more.
+ */
 
 import type { ProblemDocument } from "../api/http/problem.ts";
 import type { Api } from "../api/server/create-api.ts";
@@ -13,7 +16,10 @@ import type { MemberProcessOptions } from "../host/member-options.ts";
 import { StorageLook } from "../host/members/storage-look.ts";
 import { newId } from "../system/system-random.ts";
 
-/** Null: the host's file leaves it to people. */
+/**
+ * Returns null if the host's configuration file does not enable automatic bootstrap, so that a person has to
+ * form or join the cluster.
+ */
 export function founderOf(
   options: MemberProcessOptions,
   api: Api,
@@ -49,7 +55,10 @@ export function founderOf(
   });
 }
 
-/** Sends requests to the member's own API, with all rights. @param reason for the audit trail. */
+/**
+ * Returns a function that sends requests to the member's own API, with all rights.
+ * @param usualReason the reason in the audit trail, unless a request gives its own.
+ */
 export function ownerOf(api: Api, usualReason: string): FounderOptions["asOwner"] {
   return async (method, path, body, reason = usualReason, ifGeneration) => {
     const condition = ifGeneration === undefined ? {} : { "if-match": `"${ifGeneration}"` };

@@ -6,7 +6,10 @@ import type { KubernetesConfig } from "../config/kubernetes-config.ts";
 import type { ServiceRole } from "../decision/kubernetes/decide-slice.ts";
 import { kubernetesApi } from "../host/kubernetes/kubernetes-api.ts";
 
-/** All that a member does in Kubernetes. */
+/**
+ * Returns the side loops of a member in Kubernetes. They maintain the Services' endpoints, apply the chart's
+ * spec, and report the pod's status.
+ */
 export function kubernetesLoops(
   self: OwnMember,
   config: KubernetesConfig,

@@ -1,4 +1,7 @@
-/** The loops that run beside the member's main loop. A new one is one entry in `declareLoops`, and reaches PostgreSQL by `local`. */
+/**
+ * Lists the side loops, which run beside the member's loop and the leader's loop. A new side loop needs one
+ * entry in `declareLoops`, and reaches PostgreSQL through `local`.
+ */
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
 import { checkedWalFile } from "../agent/backup/checked-wal-file.ts";
@@ -60,15 +63,17 @@ const endMember = () => void process.kill(process.pid, "SIGTERM");
 export interface LoopParts {
   readonly self: OwnMember;
   readonly wakeMember: () => void;
-  /** Null: a witness. */
+  /** The local PostgreSQL. Null on a witness. */
   readonly local: OwnPostgres | null;
   readonly ask: Ask;
   readonly keepAddresses: (addresses: KnownAddresses) => void;
-  /** Sends requests to this member's own API. */
+  /** Sends requests to this member's own API, with all rights. */
   readonly asOwner: FounderOptions["asOwner"];
 }
 
-/** Beside the list, those of it that others ask. */
+/**
+ * The list of side loops, plus direct references to those that the API and the calls from other members use.
+ */
 export interface DeclaredLoops
   extends Pick<CalledMember, "catalogLoop" | "hotList" | "notifier" | "pooler" | "retention" | "trials"> {
   readonly loops: readonly SideLoop[];
@@ -76,7 +81,7 @@ export interface DeclaredLoops
   readonly scrapes: ScrapeWatch;
 }
 
-/** Those of a witness, or of a member with data. `SideLoops` runs them. */
+/** Creates the side loops of a witness, or of a member with PostgreSQL. `SideLoops` runs them. */
 export function declareLoops(
   config: MemberConfig,
   { self, wakeMember, local, ask, keepAddresses, asOwner }: LoopParts,

@@ -1,4 +1,7 @@
-/** The one binary. PostgreSQL runs `guacamole wal` for each WAL file, so that command loads nothing of the others. */
+/**
+ * The entry point of the binary. PostgreSQL runs `guacamole wal` for each WAL file, so that command loads no
+ * code of the other commands.
+ */
 import { runsWal, runWal } from "./wal-command.ts";
 
 const argv = process.argv.slice(2);

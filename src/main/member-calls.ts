@@ -1,4 +1,7 @@
-/** The handlers of the calls to a host (`cluster/host-call.ts`), and how a call reaches them. */
+/**
+ * The handlers of the calls that members make to a host (`cluster/host-call.ts`), and the functions that send
+ * and dispatch those calls.
+ */
 
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
@@ -42,7 +45,7 @@ import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import { systemClock } from "../system/system-clock.ts";
 
-/** What a member answers from. Null: it has none. */
+/** The components from which a member answers calls. A component is null if this member does not have it. */
 export interface CalledMember extends OwnMember {
   readonly config: Pick<MemberConfig, "name" | "postgres">;
   readonly supervisor: SupervisorLink | null;
@@ -58,14 +61,20 @@ export interface CalledMember extends OwnMember {
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
-/** `deadlineMs` is the call's. @throws {Error} that says why there is no answer. */
+/**
+ * Handles one call, whose time limit is `deadlineMs`.
+ * @throws {Error} with the reason why there is no answer.
+ */
 type Handler<Request, Answer> = (
   called: CalledMember,
   request: Request,
   deadlineMs: number,
 ) => Promise<Answer>;
 
-/** A query ends this much before its call, so that its answer still arrives. */
+/**
+ * A query's deadline is this much shorter than that of its call, so that the answer still reaches the caller
+ * in time.
+ */
 const WAY_BACK_MS = 1_000;
 const ARCHIVER_MS = 5_000;
 
@@ -183,7 +192,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     (needs === undefined ? trials?.trial : await trials?.tryAfresh(needs)) ?? null,
   "wal-end": async (called, _request, deadlineMs) => {
     const last = called.status()?.postgres;
-    // SQL is fresher, where there is a session.
+    // If the server admits a session, SQL gives a fresher position than the last status.
     const asked =
       last?.kind === "standby" && !isOpen(last) ? last : await called.local?.probe.look(deadlineMs / 2);
     const seen = asked?.kind === "closed" ? last : asked;
@@ -261,7 +270,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
 };
 
-/** Makes calls for this member. One to itself takes the same steps, without the network. */
+/**
+ * Returns the function with which this member calls other members. A call to this member itself takes the
+ * same steps, without the network.
+ */
 export function askFrom(self: CalledMember): Ask {
   return async (memberId, { method, deadlineMs, answer, answerField }, request) => {
     try {
@@ -277,16 +289,22 @@ export function askFrom(self: CalledMember): Ask {
   };
 }
 
-/** Answers a call, in the form that travels. @throws {Error} for an unknown method, too. */
+/**
+ * Handles a call, and returns the answer in its wire format.
+ * @throws {Error} if the handler fails, or the method is unknown.
+ */
 export async function answerMember(self: CalledMember, method: string, sent: unknown): Promise<unknown> {
   const call = HOST_CALLS.find((each) => each.method === method);
   if (call === undefined) throw new Error(`no member answers '${method}'`);
-  // The compiler does not see that the request and the handler are of the same call.
+  // The cast is needed because the compiler cannot see that the request and the handler belong to the same
+  // call.
   const answer = await HANDLERS[call.method](self, call.request(sent) as never, call.deadlineMs);
   return call.answerField === undefined ? answer : { [call.answerField]: answer };
 }
 
-/** Adds this host's `rehearsal-dir`. */
+/**
+ * Adds this host's directory for restore tests (`backup.rehearsal-dir`) to the request, if one is configured.
+ */
 function placed<Question>({ config: { name: member, postgres } }: CalledMember, question: Question) {
   const directory = postgres?.rehearsalDir ?? null;
   return { ...question, ...(directory === null ? {} : { place: { directory, member } }) };
@@ -296,7 +314,11 @@ function askSupervisor<Kind extends MessageKind>({ supervisor }: CalledMember, r
   return ask<Kind>(requirePostgres(supervisor), request);
 }
 
-/** The one that this host would run as primary. Empty: none. A cluster without data has only its spec. @throws {Error} if that is not known. */
+/**
+ * Returns the `archive_command` that this host would run as primary, or an empty string if it would not
+ * archive. In a cluster without data, only the spec is consulted.
+ * @throws {Error} if the running server's settings cannot be read.
+ */
 async function archiveCommandHere({ consensus: { state }, selfId, local }: CalledMember): Promise<string> {
   const desired = desiredParameters(state.spec.postgres?.parameters ?? {}, selfId, "primary");
   const names = ["archive_mode", "archive_command", "archive_library"];
@@ -305,7 +327,8 @@ async function archiveCommandHere({ consensus: { state }, selfId, local }: Calle
       ? []
       : (await requirePostgres(local).probe.settings(names, ARCHIVER_MS)).settings;
   const inForce = (name: string) => running.find((each) => each.name === name)?.setting;
-  // Only a start turns it on, and a promotion is none.
+  // The running value of `archive_mode` comes first, because only a restart can turn it on, and a promotion
+  // is no restart.
   if (
     !isArchiveModeOn({ archive_mode: inForce("archive_mode") ?? desired.get("archive_mode")?.value ?? "off" })
   )
@@ -314,12 +337,15 @@ async function archiveCommandHere({ consensus: { state }, selfId, local }: Calle
   return asPrimary("archive_library") === "" ? asPrimary("archive_command") : BY_LIBRARY;
 }
 
-/** For a message that may take far longer than its call. Nothing else ends a member's call to itself. */
+/**
+ * Limits the wait for a request to the supervisor that may take far longer than its call. Without this, a
+ * member's call to itself would have no deadline.
+ */
 function inTime<Answer>(answer: Promise<Answer>, deadlineMs: number): Promise<Answer> {
   return within(answer, deadlineMs, { clock: systemClock, what: "its supervisor" });
 }
 
-/** A part that a witness lacks. */
+/** Returns the component, or throws if it is null, as on a witness. */
 function requirePostgres<Part>(part: Part | null): Part {
   if (part === null) throw new Error("this member has no PostgreSQL");
   return part;

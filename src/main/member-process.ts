@@ -1,10 +1,8 @@
 /**
- * One member: its API from the first moment on, and its control plane from when it formed or joined.
- *
- * ```
- *   start ──> API listens ──(formed or joined before?)──> control plane: consensus, member loop, leader loop
- *                  └── form / join over the Unix socket ──────^
- * ```
+ * The life cycle of one member process. Its API listens from the start. Its control plane (consensus, the
+ * member's loop and the leader's loop) runs only once the member belongs to a cluster:
+ * - If the member has formed or joined a cluster before, the control plane starts right after the API.
+ * - Otherwise it starts when a request to form or join a cluster, over the Unix socket, has succeeded.
  */
 
 import { closeSync, existsSync } from "node:fs";
@@ -53,10 +51,13 @@ import { watchRequestLoad } from "./process/request-load.ts";
 import { compileEagerly } from "./process/runtime-settings.ts";
 import { syslogForwarderOf } from "./syslog-forwarder-of.ts";
 
-/** A removed member's API answers for this long after the end, so that a `member remove` on its own host gets the result. */
+/**
+ * How long a removed member's API keeps answering before the process exits, so that a `member remove` on its
+ * own host gets the result.
+ */
 const LAST_ANSWERS_MS = 2_000;
 
-/** A turn of the member's loop that takes longer than this means that the process hangs. */
+/** If the member's loop has finished no iteration for this long, the process is considered hung. */
 const STALLED_MS = 30_000;
 const PEER_PORT_HINT =
   "Nothing was changed. Stop the program that uses it, or set another port as [peer] listen in guacamole.toml (GUACAMOLE_PEER_LISTEN) and restart guacamole.";
@@ -70,20 +71,26 @@ export class MemberProcess {
   #connectionLimit: ConnectionLimit | null = null;
   #stranded: StrandedWatch | null = null;
   #healthRelay: HealthRelay | null = null;
-  /** Where client certificates are taken. Null: the host's file says nowhere. */
+  /**
+   * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
+   * it.
+   */
   #certificateListener: ClientCertificateListener | null = null;
   #plane: ControlPlane | null = null;
-  /** Finds or forms the cluster. Null: people do. */
+  /** Bootstraps the cluster by finding or forming it. Null if a person has to form or join the cluster. */
   #founder: Founder | null = null;
-  /** From the moment it is known; the control plane may still be starting. */
+  /** This member's id. It is set as soon as it is known, even while the control plane is still starting. */
   #memberId: MemberId | null = null;
-  /** The owner's certificate for the API; null: there is none. */
+  /** The API certificate that the host's owner supplies. Null if there is none. */
   #own: OwnCertificateFiles | null = null;
-  /** Brings the audit trail to a syslog daemon. Null: the host's file names none. */
+  /** Forwards the audit trail to a syslog daemon. Null if the host's configuration file names no daemon. */
   readonly #syslogForwarder: SyslogForwarder | null;
-  /** How often the group was recovered from one survivor. */
+  /** How often the Raft group was recovered from a single survivor. */
   #recoveryEpoch = 0;
-  /** Null: this member has not been removed, or is still erasing its secrets. */
+  /**
+   * The result of this member's removal from the cluster. Null if it has not been removed, or is still
+   * erasing its secrets.
+   */
   #ownRemoval: { readonly isErased: boolean } | null = null;
   readonly #enrolment: Enrolment;
   #startingPlane = new AbortController();
@@ -109,11 +116,15 @@ export class MemberProcess {
     });
   }
 
-  /** @throws {CannotStart} or a `StoreError`, with what is wrong and what to do. */
+  /**
+   * Starts the API, and also the control plane if the member belongs to a cluster.
+   * @throws {CannotStart} or a `StoreError`, with the problem and its remedy.
+   */
   async start(): Promise<void> {
     const { config, clock, log, version } = this.#options;
     await this.#lockDataDirectory();
-    // Whether there is a PostgreSQL is said before anything else is done.
+    // This call throws if PostgreSQL is not installed, so that this problem is reported before anything else
+    // is done.
     if (config.postgres !== null) supervisorStart(this.#options, config.postgres);
     await leaveFormerSupervisor(this.#options);
     this.#own = readOwnCertificate(config.apiCertificate);
@@ -121,7 +132,7 @@ export class MemberProcess {
     if (closeKeyToGroup(storeKeyPathOf(database))) log.warn("member.key-closed", { to: "its group" });
     const removed = whyRemoved(database);
     if (removed !== null) {
-      // The process that wrote the note may have ended before PostgreSQL did.
+      // The process that recorded the removal may have exited before it had stopped PostgreSQL.
       if (config.postgres !== null && existsSync(config.supervisorSocket)) await this.#retire();
       throw new CannotStart(removed, EXIT_REMOVED);
     }
@@ -129,7 +140,8 @@ export class MemberProcess {
     this.#memberId = identity?.memberId ?? null;
     this.#recoveryEpoch = identity?.recoveryEpoch ?? 0;
     const ports = config.postgres === null ? [] : await sharedPorts(config.supervisorSocket, clock);
-    // A member of no cluster has nothing to wait for: it answers at once.
+    // A member that belongs to no cluster can answer health checks immediately, so the supervisor releases
+    // the shared ports.
     if (identity === null && ports.length > 0) await freePorts(config.supervisorSocket, clock);
     await this.#listen(identity !== null, identity === null ? [] : ports);
     this.#sideLoops.start(null);
@@ -149,27 +161,32 @@ export class MemberProcess {
     this.#founder?.start();
   }
 
-  /** A start that still waits for the cluster's state ends, with the exit code of a wanted stop. */
+  /**
+   * Aborts a start that is still waiting for the cluster state. The process then exits with code 0, as after
+   * any requested stop.
+   */
   endWaiting(): void {
     this.#startingPlane.abort(new CannotStart("the member is being stopped", 0));
   }
 
-  /** PostgreSQL and its supervisor go on. */
+  /** Stops the member. PostgreSQL and its supervisor keep running. */
   async stop(): Promise<void> {
     this.endWaiting();
     this.#founder?.stop();
     const plane = this.#plane;
-    // While the member still works: on a busy host the answer takes seconds, and a lease must be renewed meanwhile.
+    // The installed binary is asked for its version while the loops still run. On a busy host the answer
+    // takes seconds, and a lease must be renewed meanwhile.
     const next = new NextRelease();
     if (this.#healthRelay !== null) await next.look(process.execPath);
     await plane?.sendReadersAway();
-    // Before the listener: it would have the API listen again.
+    // The certificate manager stops before the listener, because a renewal would make the API listen again.
     await this.#sideLoops.stop(plane?.certificates);
     this.#certificateListener?.stop();
     await this.#listener?.stop();
     this.#connectionLimit?.stop();
     await this.#sideLoops.stop(this.#healthRelay);
-    // The supervisor finds that out too, but perhaps only after the next member has tried to listen.
+    // If the next member's release cannot share ports, the supervisor must release them. It would detect that
+    // by itself, but perhaps only after the next member has tried to listen.
     if (!next.sharesPorts) await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
     await this.#sideLoops.stop(this.#syslogForwarder, this.#stranded);
     if (plane !== null) {
@@ -181,7 +198,10 @@ export class MemberProcess {
     if (this.#lock !== null) closeSync(this.#lock);
   }
 
-  /** Why it is to be taken for one that hangs; null: it turns. */
+  /**
+   * Returns why the process should be considered hung, or null if the member's loop is running or has not
+   * started.
+   */
   stalledReason(): string | null {
     const turnedAtMs = this.#plane?.memberLoop.turnedAtMs ?? null;
     if (turnedAtMs === null) return null;
@@ -338,7 +358,7 @@ export class MemberProcess {
       onFatal(exitCode, message);
       return;
     }
-    // Whatever goes wrong on the way: this member must end.
+    // A removed member must exit, even if stopping PostgreSQL or erasing its secrets fails.
     void this.#retire()
       .then(() => this.#eraseIfRemoved())
       .finally(() => onFatal(exitCode, message));
@@ -354,9 +374,10 @@ export class MemberProcess {
     await this.#options.clock.sleep(LAST_ANSWERS_MS);
   }
 
-  /** This member was removed or replaced. */
+  /** Stops the loops, and stops PostgreSQL permanently, because this member was removed or replaced. */
   async #retire(): Promise<void> {
-    // A member that boots is told within its start. Loops that began after the stop would start PostgreSQL again.
+    // A booting member learns of its removal while its control plane is still starting. That start must
+    // finish first, because loops that started after the stop would start PostgreSQL again.
     await Promise.allSettled([this.#planeStart]);
     const { postgres } = this.#options.config;
     const plane = this.#plane;

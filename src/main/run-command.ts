@@ -1,5 +1,6 @@
-/** `guacamole run`: runs one member until it is asked to end. */
-// This must come first: the library for certificates needs it before anything of it is loaded.
+/** `guacamole run` runs one member until it is asked to stop. */
+// `reflect-metadata` must be imported before any module that loads the library for certificates, which needs
+// it while loading.
 import { messageOf } from "../base/message-of.ts";
 import "reflect-metadata";
 import { RELEASE, VERSION } from "../base/version.ts";
@@ -18,7 +19,7 @@ import { MemberProcess } from "./member-process.ts";
 import { giveBackWhenQuiet } from "./process/give-back.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 
-/** @returns the exit code. */
+/** Runs the member. @returns the exit code. */
 export async function run({ configPath }: RunOptions): Promise<number> {
   const load = (overrides = {}) => loadMemberConfig(configPath, { ...process.env, ...overrides });
   const inFile = load();
@@ -46,7 +47,8 @@ export async function run({ configPath }: RunOptions): Promise<number> {
     onUp: () => serviceManager.ready(() => member.stalledReason() === null),
   });
   try {
-    // A member that has just joined waits for the leader, which may never come.
+    // A signal must be able to abort the start, because a member that has just joined waits for a leader that
+    // may never appear.
     void interrupted().then(() => member.endWaiting());
     await member.start();
   } catch (error) {

@@ -1,4 +1,4 @@
-/** `guacamole supervise`: looks after one PostgreSQL until it is asked to end. */
+/** `guacamole supervise` runs the supervisor of one PostgreSQL until it is asked to stop. */
 import { messageOf } from "../base/message-of.ts";
 import { RELEASE } from "../base/version.ts";
 import type { SuperviseOptions } from "../cli/client/ports.ts";
@@ -18,7 +18,7 @@ import { ENVIRONMENT_ID_VARIABLE, watchdogInUse } from "../supervisor/process/st
 import { runSupervisor } from "../supervisor/supervise.ts";
 import { systemClock } from "../system/system-clock.ts";
 
-/** @returns the exit code. */
+/** Runs the supervisor. @returns the exit code. */
 export async function supervise({
   socketPath,
   dataDir,

@@ -6,7 +6,10 @@ import { syslogTargetName } from "../config/syslog-target.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import { openSyslog } from "../logging/syslog-link.ts";
 
-/** By the host's configuration file. Null: it names no daemon. */
+/**
+ * Creates the forwarder of the audit trail to syslog, from the host's configuration file. Returns null if the
+ * file names no syslog daemon.
+ */
 export function syslogForwarderOf({
   config,
   clock,

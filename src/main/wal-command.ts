@@ -1,5 +1,7 @@
 /**
- * `guacamole wal archive` and `guacamole wal fetch`. Their exit codes are for PostgreSQL, and signals end them as they end `cp`.
+ * Implements `guacamole wal archive` and `guacamole wal fetch`, for `archive_command` and `restore_command`.
+ * Their exit codes are meant for PostgreSQL. They install no signal handlers, so a signal terminates them as
+ * it terminates `cp`.
  *
  * @see https://www.postgresql.org/docs/current/continuous-archiving.html
  */
@@ -8,20 +10,26 @@ import { basename } from "node:path";
 import { messageOf } from "../base/message-of.ts";
 import { archiveFile, fetchFile } from "../postgres/backup/directory-archive.ts";
 
-/** PostgreSQL tries to archive the file again, or takes a fetch for the end of the archive. */
+/**
+ * After this exit code PostgreSQL retries archiving the file, or, for a fetch, concludes that it has reached
+ * the end of the archive.
+ */
 const EXIT_FAILED = 1;
-/** Above 125, so that a recovery fails. Shells use 126 to 192 for other things. */
+/**
+ * The exit code for an archive that cannot be read. It is above 125, so that PostgreSQL aborts the recovery,
+ * and above 192, because shells use 126 to 192 for other things.
+ */
 const EXIT_CANNOT_LOOK = 200;
 const STANDARD_ERROR = 2;
 
-/** Whether this command line is for `runWal`. */
+/** Checks whether this command line is one that `runWal` handles. */
 export function runsWal(argv: readonly string[]): boolean {
   const [group, command] = argv;
   const wantsHelp = argv.includes("--help") || argv.includes("-h");
   return group === "wal" && (command === "archive" || command === "fetch") && !wantsHelp;
 }
 
-/** @returns the exit code. */
+/** Archives or fetches one file. @returns the exit code. */
 export function runWal([, command, ...words]: readonly string[]): number {
   return command === "archive" ? runArchive(words) : runFetch(words);
 }
@@ -48,7 +56,11 @@ function runFetch([directory, name, target, ...more]: readonly string[]): number
   }
 }
 
-/** A standby asks again by itself, and a fatal error would stop it. PostgreSQL runs the command in the data directory. */
+/**
+ * Checks whether a standby's recovery runs this command. A standby retries a failed fetch by itself, and a
+ * fatal exit code would stop it. PostgreSQL runs the command in the data directory, so `standby.signal` is
+ * found by its relative path.
+ */
 function isAskedByStandby(target: string): boolean {
   return basename(target).startsWith("RECOVERY") && existsSync("standby.signal");
 }
@@ -57,7 +69,8 @@ function say(message: string, exitCode: number): number {
   try {
     writeSync(STANDARD_ERROR, `guacamole: ${message}\n`);
   } catch {
-    // The log's disk may be full. A crash would replace the exit code, which is all that PostgreSQL reads.
+    // The write can fail if the log's disk is full. The error is ignored, because a crash would replace the
+    // exit code, which is all that PostgreSQL reads.
     return exitCode;
   }
   return exitCode;

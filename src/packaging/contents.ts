@@ -1,4 +1,7 @@
-/** What the Debian package and the RPM both have beside the program, for every architecture. */
+/**
+ * Collects the files that both the Debian package and the RPM contain in addition to the executable. They are
+ * the same for every architecture.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -7,17 +10,23 @@ import { commandsPage, configurationPage } from "./man-pages.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 
-/** By their paths on a host, without the first slash. */
+/** A list of files with their contents. Each path is the installed path without the leading slash. */
 export type Files = readonly (readonly [path: string, content: string | Uint8Array])[];
 
 export interface Contents {
-  /** Those that lie in the same place on every system. Each package has its own place for the other two. */
+  /**
+   * The files that have the same path on every distribution. Each package format has its own paths for
+   * `zshCompletion` and `licences`.
+   */
   readonly files: Files;
   readonly zshCompletion: string;
   readonly licences: string;
 }
 
-/** @param say runs the program and returns what it prints. */
+/**
+ * Generates the contents that all packages share.
+ * @param say runs the guacamole executable with the given arguments, and returns its output.
+ */
 export function contentsOf(say: (...args: readonly string[]) => string): Contents {
   const unit = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
   const zipped = (text: string) => gzipSync(text, { level: 9 });

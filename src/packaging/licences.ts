@@ -1,4 +1,4 @@
-/** The licences of all that is compiled into the executable, with their texts. */
+/** Collects the licences of everything that is compiled into the executable, with their full texts. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -12,7 +12,11 @@ interface Manifest {
 const BUN = `Bun: MIT. It contains JavaScriptCore (LGPL-2.1), BoringSSL, SQLite, zlib and others: https://bun.sh/docs/project/license
 `;
 
-/** @param root of the repository, with its packages installed. @throws {Error} for a package without a licence. */
+/**
+ * Returns the licences of guacamole, Bun and all runtime dependencies as one text.
+ * @param root the root of the repository, in which the npm packages are installed.
+ * @throws {Error} if a package declares no licence.
+ */
 export function licences(root: string): string {
   const own = manifestAt(root);
   const found = new Map<string, string>();
@@ -35,7 +39,10 @@ function manifestAt(directory: string): Manifest {
   return JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as Manifest;
 }
 
-/** Some packages only name their licence. */
+/**
+ * Returns the text of a package's licence file, or an empty string, because some packages only name their
+ * licence.
+ */
 function textIn(directory: string): string {
   const file = readdirSync(directory).find((name) => /^licen[cs]e/i.test(name));
   return file === undefined ? "" : readFileSync(join(directory, file), "utf8");

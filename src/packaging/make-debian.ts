@@ -1,14 +1,17 @@
-/** The package for Debian and Ubuntu. */
+/** Builds the package for Debian and Ubuntu. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
 import { type Packing, run, write, writeTree } from "./package-tree.ts";
 
 const MAINTAINER = "guacamole developers <guacamole@localhost>";
-/** Any of them; the first that the distribution has is installed where there is none. */
+/**
+ * The dependency on a PostgreSQL server, which any tested major version satisfies. If none is installed, apt
+ * installs the first one that the distribution offers.
+ */
 const SERVERS = TESTED_MAJORS.map((major) => `postgresql-${major}`).join(" | ");
 
-/** @returns the package's file. */
+/** Builds the Debian package for one architecture. @returns the path of the package file. */
 export function makeDebian({ version, architecture, executable, contents, output }: Packing): string {
   const file = (name: string) => readFileSync(join(import.meta.dir, "debian", name));
   const tree = join(output, "tree");
@@ -34,7 +37,8 @@ Description: high availability for PostgreSQL
  loses no acknowledged commit, and is run through one API.
 `,
   );
-  // Without createcluster.d: dpkg puts these files in place only after PostgreSQL's package has made its cluster.
+  // The file in `createcluster.d` is deliberately not a conffile, because dpkg installs conffiles only after
+  // PostgreSQL's package has created its default cluster.
   write(join(tree, "DEBIAN/conffiles"), "/etc/needrestart/conf.d/guacamole.conf\n");
   for (const script of ["postinst", "prerm", "postrm"])
     write(join(tree, "DEBIAN", script), file(script), 0o755);

@@ -1,7 +1,9 @@
 /**
- * `make package`: a Debian package and an RPM for each architecture, and a package for npm, with the executables that were compiled before.
+ * Implements `make package`. From executables that are already compiled, it builds a Debian package and an
+ * RPM for each architecture, and one npm package.
  *
- * `make-package.ts VERSION OUTPUT amd64=FILE arm64=FILE …`; the first executable runs on this machine.
+ * Usage: `make-package.ts VERSION OUTPUT amd64=FILE arm64=FILE …`. The first executable must be able to run
+ * on this machine.
  */
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -29,7 +31,7 @@ function main([version = "", output = "", ...executables]: readonly string[]): v
   writeFileSync(join(output, "SHA256SUMS"), sums.join(""));
 }
 
-/** Without dependencies: everything is in the executable. */
+/** Builds the npm package. The package has no dependencies, because the executable contains everything. */
 function makeNpm(version: string, executable: string, output: string): void {
   const tree = join(output, "tree");
   const { name, description, license } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as {

@@ -1,4 +1,7 @@
-/** The package for Red Hat's systems. `rpm/guacamole.spec` has its requirements and its scripts. */
+/**
+ * Builds the RPM for Red Hat and related distributions. `rpm/guacamole.spec` contains the package's
+ * requirements and scripts.
+ */
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,14 +9,15 @@ import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
 import { type Packing, run, writeTree } from "./package-tree.ts";
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
-/** How the names of PostgreSQL's own packages begin. */
+/** The name prefixes of the PostgreSQL project's (PGDG) packages, one for each tested major version. */
 const PGDG = TESTED_MAJORS.map((major) => `postgresql${major}`);
 
-/** @returns the package's file. */
+/** Builds the RPM for one architecture. @returns the path of the package file. */
 export function makeRpm({ version, architecture, executable, contents, output }: Packing): string {
   const target = ARCHITECTURES[architecture];
   if (target === undefined) throw new Error(`an RPM is made for amd64 or arm64, not for '${architecture}'`);
-  // Not in the clone, whose path may have blanks and quotes: rpmbuild puts its paths into shell scripts.
+  // The build directory is outside the repository, whose path may contain spaces and quotes, because
+  // `rpmbuild` inserts its paths into shell scripts.
   const top = mkdtempSync(join(tmpdir(), "guacamole-rpm-"));
   try {
     writeTree(join(top, "SOURCES"), executable, [
@@ -23,7 +27,8 @@ export function makeRpm({ version, architecture, executable, contents, output }:
     ]);
     const spec = join(top, "guacamole.spec");
     copyFileSync(join(import.meta.dir, "rpm/guacamole.spec"), spec);
-    // With a database of its own, it makes none in the home of whoever builds.
+    // `_dbpath` gives `rpmbuild` a private database, so that it creates none in the home directory of the
+    // user who builds.
     const macros = {
       _topdir: top,
       _tmppath: top,

@@ -1,6 +1,9 @@
-/** Manual pages, from what the program and docs/configuration.md say. */
+/** Generates the manual pages from the executable's help output and from docs/configuration.md. */
 
-/** guacamole(1): the help of every command. @param say runs the program and returns what it prints. */
+/**
+ * Renders guacamole(1), which contains the help of every command.
+ * @param say runs the guacamole executable with the given arguments, and returns its output.
+ */
 export function commandsPage(say: (...args: readonly string[]) => string): string {
   const helpOf = (path: readonly string[]): string => {
     const help = say(...path, "--help");
@@ -31,7 +34,7 @@ The configuration of this host.
 `;
 }
 
-/** guacamole.toml(5). */
+/** Renders guacamole.toml(5) from the Markdown reference of the configuration. */
 export function configurationPage(markdown: string): string {
   const lines = markdown.split("\n").slice(1).flatMap(renderLine);
   return `.TH GUACAMOLE.TOML 5
@@ -44,11 +47,14 @@ ${lines.join("\n")}
 `;
 }
 
-/** Names of commands stand two blanks in, under headings that speak of commands. */
+/**
+ * Returns the subcommands that a help text lists. Their names are indented by two spaces, and follow the
+ * heading `Commands:`.
+ */
 function commandsIn(help: string): readonly string[] {
   const [, listed = ""] = help.split(/^Commands:.*$/m);
   const names = [...listed.matchAll(/^ {2}([a-z][a-z-]*)\b.* {2}\S/gm)].map(([, name = ""]) => name);
-  // Examples may follow.
+  // Examples may follow the list of commands, and their lines start with `guacamole`.
   return [...new Set(names)].filter((name) => name !== "help" && name !== "guacamole");
 }
 
@@ -63,7 +69,7 @@ function renderLine(line: string): readonly string[] {
   return [".TP", `.B ${plain(key)}`, plain(cells.join(". "))];
 }
 
-/** Without the marks of Markdown. */
+/** Removes Markdown's link, code and bold syntax, and escapes the remaining text for troff. */
 function plain(text: string): string {
   return troff(text.replaceAll(/\[([^\]]+)\]\([^)]+\)/g, "$1").replaceAll(/`|\*\*/g, ""));
 }
@@ -72,7 +78,7 @@ function preformatted(text: string): string {
   return `.nf\n${text.trimEnd().split("\n").map(troff).join("\n")}\n.fi`;
 }
 
-/** A dot or an apostrophe at the beginning of a line is a request to troff. */
+/** Escapes one line for troff, which would treat a leading dot or apostrophe as a formatting request. */
 function troff(text: string): string {
   return text
     .replaceAll("\\", "\\e")

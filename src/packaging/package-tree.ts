@@ -1,20 +1,20 @@
-/** The directory that a packing program is given, and the call of that program. */
+/** Writes the directory tree from which a packaging tool builds a package, and runs such tools. */
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Contents, Files } from "./contents.ts";
 
-/** What one package is made of. */
+/** The inputs for building one package. */
 export interface Packing {
   readonly version: string;
-  /** As Debian calls it: `amd64` or `arm64`. */
+  /** The architecture under its Debian name: `amd64` or `arm64`. */
   readonly architecture: string;
   readonly executable: string;
   readonly contents: Contents;
-  /** The directory that gets the package. */
+  /** The directory to which the package is written. */
   readonly output: string;
 }
 
-/** Lays out the executable and these files as a host has them. */
+/** Writes the executable and the given files below `tree`, at the paths that they have when installed. */
 export function writeTree(tree: string, executable: string, files: Files): void {
   for (const [path, content] of files) write(join(tree, path), content);
   mkdirSync(join(tree, "usr/bin"), { recursive: true });
@@ -22,14 +22,17 @@ export function writeTree(tree: string, executable: string, files: Files): void 
   chmodSync(join(tree, "usr/bin/guacamole"), 0o755);
 }
 
-/** With modes that do not depend on the umask of whoever builds. */
+/**
+ * Writes a file and creates its parent directories. The file's mode does not depend on the umask of the user
+ * who builds.
+ */
 export function write(path: string, content: string | Uint8Array, mode = 0o644): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
   writeFileSync(path, content);
   chmodSync(path, mode);
 }
 
-/** @returns what it prints. @throws {Error} if it fails. */
+/** Runs a command and returns its standard output. @throws {Error} if the command fails. */
 export function run(command: readonly string[]): string {
   const { exitCode, stdout, stderr } = Bun.spawnSync([...command]);
   if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with ${exitCode}: ${stderr}`);

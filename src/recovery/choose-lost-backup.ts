@@ -1,4 +1,7 @@
-/** Chooses the backup and the key for a new cluster. Pure. */
+/**
+ * Chooses the backup from which a lost cluster is recovered, and the key that decrypts the cluster state in
+ * that backup. The code is pure.
+ */
 import { publicKeyOf } from "../api/backup/sealed-state.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { err, ok, type Result } from "../base/result.ts";
@@ -6,7 +9,11 @@ import type { Backup, BackupReport } from "../cluster/backup/backup.ts";
 import { type Aim, chooseBackup } from "../cluster/backup/restore-plan.ts";
 import { keyIdOf } from "../cluster/backup/state-keys.ts";
 
-/** An older backup has an older state, so only the operator chooses one. The error is one or more sentences. */
+/**
+ * Chooses the backup and its key. If the best backup is damaged or cannot be decrypted, the function does not
+ * fall back to an older one: an older backup has an older cluster state, so only the operator may choose it.
+ * The error consists of one or more sentences.
+ */
 export function chooseLostBackup(
   { directory, backups, damaged = [] }: Pick<BackupReport, "directory" | "backups" | "damaged">,
   { keys, backup: name }: { readonly keys: readonly string[]; readonly backup?: string },

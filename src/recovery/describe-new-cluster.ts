@@ -1,4 +1,6 @@
-/** What an operator has to know of a cluster that came from a backup. Pure. */
+/**
+ * Describes what an operator has to know about a cluster that was recovered from a backup. The code is pure.
+ */
 import { nameRecoveredTokens } from "../api/backup/describe-recovered.ts";
 import type { NewClusterDocument } from "../api/backup/from-backup-documents.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
@@ -11,12 +13,19 @@ import { countDeclared } from "../cluster/roles/declared.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
 
-/** For a recovery that is no drill. Without a listing, a command that has failed for a moment looks the same. */
+/**
+ * Returns the warning for a real recovery (not a drill) during which a new WAL file appeared in the archive.
+ * The warning only says "may", because if the archive cannot be listed, a `restore_command` that failed
+ * temporarily has the same symptom.
+ */
 export function stillArchives(newWal: string): string {
   return `The old cluster may still run: the archive has ${newWal}, which was not seen there when the recovery began. Two clusters that write to one archive corrupt each other's backups.`;
 }
 
-/** @param usedCommand the `restore_command` of the recovery. */
+/**
+ * Creates the document that `guacamole recover from-backup` shows as its result.
+ * @param usedCommand the `restore_command` that the recovery used.
+ */
 export function describeNewCluster(
   { name, founding }: MemberConfig,
   state: ClusterState,

@@ -1,10 +1,16 @@
 /**
- * `guacamole recover from-backup`, as work of the member: it goes on without the command line.
+ * Implements `guacamole recover from-backup`, which creates a new cluster from a backup of a lost one. The
+ * member does the work, so the recovery continues if the command line exits.
  *
- * ```
- *   copy ──> open the state ──> recover ──> store the state ──> adopt the data ──> writable
- *   └──── a crash: from the beginning ────┘ └────────── a crash: from here ──────────┘
- * ```
+ * 1. Copy the backup.
+ * 2. Decrypt the cluster state that the backup contains.
+ * 3. Replay the archived WAL on the copy.
+ * 4. Store the cluster state, which makes this host a member.
+ * 5. Adopt the recovered data.
+ * 6. Wait until the cluster accepts writes.
+ *
+ * After a crash in steps 1 to 3, the repeated command starts from the beginning. After a crash in a later
+ * step, it resumes from step 4.
  */
 import type {
   FromBackupBody,
@@ -42,12 +48,15 @@ interface RunningMember {
 export interface FromBackupHost {
   readonly enrolment: Enrolment;
   readonly isMember: () => boolean;
-  /** Null: it is starting, or belongs to no cluster. */
+  /** Returns the running control plane, or null if the member is still starting or belongs to no cluster. */
   readonly plane: () => RunningMember | null;
   readonly asOwner: FounderOptions["asOwner"];
 }
 
-/** A hash, so that the secret keys are not kept. */
+/**
+ * Returns a hash that identifies a request. Only the hash is retained, because the request contains secret
+ * keys.
+ */
 function keyOf(body: FromBackupBody): string {
   return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
 }
@@ -60,9 +69,12 @@ export class FromBackup {
   readonly #options: MemberProcessOptions;
   readonly #host: FromBackupHost;
   #shown: FromBackupDocument | null = null;
-  /** Of the request whose work runs, or whose result nobody has seen. */
+  /** The hash of the request whose recovery is running, or whose result nobody has fetched yet. */
   #key: string | null = null;
-  /** The work waits for a request with this key, apart from `drill` and `confirm`. */
+  /**
+   * Set while the recovery waits for the operator to answer a question. The answer is a request that matches
+   * `key`, which is a hash that ignores `drill` and `confirm`.
+   */
   #question: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
 
   constructor(options: MemberProcessOptions, host: FromBackupHost) {
@@ -70,12 +82,17 @@ export class FromBackup {
     this.#host = host;
   }
 
+  /** Returns the status of the latest recovery, or null if none was started. */
   show(): FromBackupDocument | null {
     if (this.#shown?.result != null) this.#key = null;
     return this.#shown;
   }
 
-  /** @param canAsk somebody would answer a question. A request without it is the answer to go on. */
+  /**
+   * Starts a recovery, or returns the status of the recovery that the same request has already started.
+   * @param canAsk whether somebody would answer a question. If a question is pending, the same request
+   * without `canAsk`, or with `drill`, is the answer to continue.
+   */
   begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal> {
     const key = keyOf(body);
     if (this.#question?.key === questionKeyOf(body) && (body.drill === true || !canAsk)) {
@@ -153,7 +170,9 @@ export class FromBackup {
         : await askSupervisor(supervisor, { kind: "describe-restore", isPatient: true });
     const { restore = null, look } = seen ?? {};
     const { reign } = consensus.state;
-    // A copy that an interrupted run has left must never replace the data of a cluster that this host has joined since.
+    // Recovered data is adopted only if the recovery's fence names this member, and the data is already in
+    // place or the data directory is empty. A copy that remains from an interrupted run must never replace
+    // the data of a cluster that this host has joined since.
     const isInPlace = restore?.phase === "in-place" || restore?.phase === "adopted";
     const isAwaited =
       reign !== null && endsFor(reign, selfId) && (isInPlace || look?.dataDirectory.kind === "absent");
@@ -180,7 +199,9 @@ export class FromBackup {
       { backup: restore.lone.backup, ...restore.lone.found },
       restoreCommandFor(consensus.state.spec, body),
     );
-    // The operation is ended from the supervisor's record. Only that record goes: the host had no data before.
+    // The `restore-adopt` operation is completed on the basis of the supervisor's record of the restore, so
+    // that record must stay until then. `forget-restore` removes only the record, because the host had no
+    // earlier data.
     const isAdopting = ({ kind, status }: Operation) => kind === "restore-adopt" && status === "running";
     while (consensus.state.operations.some(isAdopting)) await this.#options.clock.sleep(POLL_MS);
     if (restore.keptIn === null) await askSupervisor(supervisor, { kind: "forget-restore" });

@@ -1,4 +1,6 @@
-/** Makes this host the only member of a new cluster, from the cluster state in a backup. */
+/**
+ * Makes this host the only member of a new cluster, using the cluster state in a backup of the lost cluster.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
@@ -16,12 +18,18 @@ import { restoreGroup } from "../store/recover.ts";
 import { newId } from "../system/system-random.ts";
 import { readBackup } from "./recover-command.ts";
 
-/** @throws {Error} if it is damaged, or of a later release. */
+/**
+ * Reads the cluster state from a snapshot.
+ * @throws {Error} if the snapshot is damaged, or was written by a later release.
+ */
 export function stateIn(dataDir: string, snapshot: Uint8Array): ClusterState | null {
   return asFile(dataDir, snapshot, readBackup);
 }
 
-/** The file has the CA's key, so it lies only in the member's own directory, and only for a moment. */
+/**
+ * Writes the snapshot to a temporary file, and calls `read` with the file's path. The snapshot contains the
+ * CA's key, so the file is created only in the member's own directory, and is removed immediately.
+ */
 function asFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
   const file = join(dataDir, "from-backup.state");
   try {
@@ -35,16 +43,26 @@ function asFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) =
 export interface LostState {
   readonly snapshot: Uint8Array;
   readonly state: ClusterState;
-  /** What the lost cluster's data went through after the backup, by the archive. */
+  /**
+   * The timeline history of the recovered data according to the archive, including promotions after the
+   * backup.
+   */
   readonly history: Lineage;
-  /** The newest epoch that this host's supervisor knows. */
+  /** The newest epoch that this host's supervisor knows of. */
   readonly promisedEpoch: number;
-  /** The operator says that it is no drill. */
+  /**
+   * Whether the operator has confirmed that the new cluster replaces the lost one, so that this is not a
+   * drill.
+   */
   readonly isConfirmed: boolean;
   readonly isDrill: boolean;
 }
 
-/** Writes nothing. @throws {Error} with the reason. */
+/**
+ * Prepares this host's membership in the new cluster. Nothing is written until the result's `store` is
+ * called.
+ * @throws {Error} with the reason if the membership cannot be prepared.
+ */
 export async function membershipFrom(
   { config, clock, log }: MemberProcessOptions,
   { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostState,
@@ -81,7 +99,11 @@ export async function membershipFrom(
   return { memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 1, told: null, store };
 }
 
-/** The WAL may have newer passwords than the declarations, or a database that they drop. So differences are only reported. */
+/**
+ * Returns the changes that make guacamole only report differences between the declared objects and the
+ * catalog, instead of correcting them. The replayed WAL may contain newer passwords than the declarations, or
+ * a database that the declarations would drop.
+ */
 function keepingCatalog({ spec: { declared }, generation }: ClusterState): readonly Change[] {
   if (countDeclared(declared ?? null) === 0) return [];
   return [

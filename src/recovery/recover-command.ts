@@ -1,4 +1,8 @@
-/** `guacamole recover`: what the offline tools do to a stopped member's data directory. */
+/**
+ * Implements the offline subcommands of `guacamole recover`, which work on the data directory of a stopped
+ * member. They inspect the member's Raft store, force a new Raft group with this member as its only voter, or
+ * create such a group from a backup of the cluster state.
+ */
 
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,7 +37,7 @@ import { lookAtSurvivor, type SurvivingData, walOfSurvivor } from "./surviving-d
 
 const RULES = { apply };
 
-/** Reads and checks everything, changes nothing. */
+/** Reads and checks the member's Raft store and PostgreSQL data, without changing anything. */
 export async function inspect(place: MemberPlace): Promise<Result<Inspection, string>> {
   const { dataDir } = place;
   return attempt(() => {
@@ -43,7 +47,8 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
     const names = (ids: readonly MemberId[]) =>
       ids.map((id) => (state === null ? id : memberName(state, id))).sort();
     const reign = state?.reign ?? null;
-    // The data may be of an entry that is not applied yet, as after a major upgrade.
+    // PostgreSQL's data may belong to a log entry that is not applied yet, as after a major upgrade. The data
+    // is therefore compared with the state that the whole log produces.
     const latest =
       state === null || flaws.length > 0 ? state : withWholeLog(database, newId() as ClusterId).state;
     return ok({
@@ -71,7 +76,10 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
   });
 }
 
-/** What a member's PostgreSQL has, compared with that of others. */
+/**
+ * Describes which commits the member's PostgreSQL has, so that the operator can compare this member with
+ * other survivors.
+ */
 function commitsOf(
   place: MemberPlace,
   state: ClusterState,
@@ -92,7 +100,10 @@ function commitsOf(
   };
 }
 
-/** The standby that is the way back from a major upgrade has the data from before it. */
+/**
+ * Returns the system identifier that a member's data should have. During the rollback window of a major
+ * upgrade, one standby still has the data from before the upgrade.
+ */
 function identifierOn(state: ClusterState, id: MemberId): string | null {
   return (state.wayBack?.memberId === id ? state.wayBack : state).systemIdentifier;
 }
@@ -103,7 +114,7 @@ export function whyUnreadable(database: string, flaws: readonly string[]): strin
     : `${database} cannot be read: ${flaws.join("; ")}`;
 }
 
-/** What `forceNewGroup` would make, tried on a copy. */
+/** Returns what `forceNewGroup` would do, by running the recovery on a copy of the store. */
 export async function plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>> {
   return attempt(() => {
     const tried = tryRecovery(request, newId() as ClusterId);
@@ -111,7 +122,7 @@ export async function plan(request: NewGroupRequest): Promise<Result<NewGroupPla
   });
 }
 
-/** Makes the stopped member of this directory a group of its own. */
+/** Makes the stopped member of the given directory the only member of a new Raft group. */
 export async function forceNewGroup(
   request: NewGroupRequest,
   onChange?: () => void,
@@ -121,7 +132,8 @@ export async function forceNewGroup(
     const tried = tryRecovery(request, clusterId);
     if (!tried.ok) return tried;
     const { plan: planned, state, memberId, entries } = tried.value;
-    // Before the identity changes, as when a member joins: whoever is somebody can prove it.
+    // The certificate is written before the identity changes, as when a member joins. A member that has the
+    // new identity can therefore always prove it.
     const certified = await certify(request.dataDir, state, memberId, clusterId);
     if (!certified.ok) return certified;
     onChange?.();
@@ -132,7 +144,7 @@ export async function forceNewGroup(
   });
 }
 
-/** Makes an empty directory a group of its own, from a backup. */
+/** Creates a new single-member Raft group in an empty directory, from a backup of the cluster state. */
 export async function restore(
   request: RestoreRequest,
   onChange?: () => void,
@@ -176,12 +188,12 @@ export async function restore(
   });
 }
 
-/** What a recovery comes to. */
+/** The computed result of a recovery, before anything is written. */
 interface Recovery {
   readonly state: ClusterState;
-  /** The first entries of the new group. */
+  /** The first log entries of the new Raft group. */
   readonly entries: readonly Uint8Array[];
-  /** Null: it was not found. */
+  /** The PostgreSQL data on this host. Null if its location is not known. */
   readonly data: SurvivingData | null;
 }
 
@@ -190,7 +202,9 @@ interface Tried extends Recovery {
   readonly memberId: MemberId;
 }
 
-/** On a copy: all entries are applied, also those that were not known to be committed. */
+/**
+ * Applies all log entries on a copy of the store, including the entries that were not known to be committed.
+ */
 function withWholeLog(databasePath: string, clusterId: ClusterId) {
   return recoverGroup({ databasePath, clusterId, followUp: () => [], rules: RULES, isDryRun: true });
 }
@@ -212,7 +226,10 @@ function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tri
   });
 }
 
-/** A refusal is found out before anything is written. */
+/**
+ * Applies the recovery's commands to the state in memory, so that a refusal is detected before anything is
+ * written.
+ */
 function recoveryOf(
   before: ClusterState,
   request: NewGroupRequest,
@@ -253,7 +270,10 @@ function recoveryOf(
   return ok({ state, entries: commands.map((command) => encodeCommand(command)), data });
 }
 
-/** What a backup holds, read through a store of its own that is gone afterwards. */
+/**
+ * Returns the cluster state in a backup file. The file is read through a temporary store, which is removed
+ * afterwards.
+ */
 export function readBackup(file: string): ClusterState | null {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-restore-"));
   try {
@@ -271,7 +291,7 @@ export function readBackup(file: string): ClusterState | null {
   }
 }
 
-/** A certificate of the new cluster, by the authority that is part of what is agreed. */
+/** Issues and writes the member's certificate for the new cluster. The CA in the cluster state signs it. */
 async function certify(
   dataDir: string,
   state: ClusterState,

@@ -1,4 +1,7 @@
-/** The first half of a new cluster from a backup: everything before this host belongs to it. A failure leaves the host empty. */
+/**
+ * The first half of creating a new cluster from a backup: all steps before this host becomes a member of that
+ * cluster. A failure leaves the host empty. `from-backup.ts` does the second half.
+ */
 
 import { posix } from "node:path";
 import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
@@ -39,10 +42,10 @@ const POLL_MS = 200;
 
 const DEADLINE_MS = 5_000;
 
-/** The recovery cannot go on. */
+/** The error for a recovery that cannot continue. */
 export class NotRecovered extends Error {
   readonly hint: string | null;
-  /** What a command has printed. It may contain a key, so it is not logged. */
+  /** The output of a command that failed. The output may contain a key, so it is not logged. */
   readonly output: string;
 
   constructor(message: string, hint: string | null = null, output = "") {
@@ -56,11 +59,16 @@ export interface LostRequest {
   readonly body: FromBackupBody;
   readonly aim: Aim;
   readonly onProgress: (clause: string) => void;
-  /** Resolves with the request that answers. Null: nobody can be asked. */
+  /**
+   * Asks the operator a question, and resolves with the request that answers it. Null if nobody can be asked.
+   */
   readonly ask: ((question: string) => Promise<FromBackupBody>) | null;
 }
 
-/** @throws {NotRecovered} if the supervisor refuses. */
+/**
+ * Sends a request to the supervisor, and returns the answer.
+ * @throws {NotRecovered} if the supervisor refuses.
+ */
 export async function askSupervisor<Kind extends MessageKind>(
   supervisor: SupervisorLink,
   request: RequestOfKind<Kind>,
@@ -70,7 +78,11 @@ export async function askSupervisor<Kind extends MessageKind>(
   return answer;
 }
 
-/** Recovers the backup beside the place of the data. @throws {Error} */
+/**
+ * Restores the backup into a directory next to PostgreSQL's data directory, and returns this host's
+ * membership in the new cluster.
+ * @throws {Error} if the recovery fails.
+ */
 export async function recoverLost(
   options: MemberProcessOptions,
   request: LostRequest,
@@ -103,7 +115,7 @@ export async function recoverLost(
     if (!chosen.ok) throw new NotRecovered(chosen.error);
     const { backup, key } = chosen.value;
     const { kind, value, atMs } = request.aim;
-    // What an interrupted run has left.
+    // This removes whatever remains from an interrupted run.
     await ask({ kind: "forget-restore" });
     await ask({
       kind: "begin-restore",
@@ -129,12 +141,18 @@ export async function recoverLost(
   }
 }
 
-/** The spec, which may name the stanza, lies in the backups. */
+/**
+ * Returns the backup tool that the host's configuration names. The spec may also name the stanza, but the
+ * spec is itself inside the backups.
+ */
 function namedTool({ postgres }: MemberProcessOptions["config"]) {
   return toolFor(postgres?.backupTool ?? null, "");
 }
 
-/** Data that another kind of restore has on this host, and that may be the only copy of something. */
+/**
+ * Returns the directory in which another kind of restore has retained data on this host, or null. That data
+ * may be the only copy of something.
+ */
 function keptBy(report: RestoreReport | null): string | null {
   return report?.keptIn ?? (report?.lone === undefined ? report?.copyIn : undefined) ?? null;
 }
@@ -199,20 +217,22 @@ async function recoverBegun(
   };
   await askSupervisor(supervisor, { kind: "recover-lone", plan });
   const { history, newWal } = await follow(async ({ lone }) => lone?.found ?? null);
-  // Hours may have passed.
+  // The check is repeated, because the recovery may have taken hours.
   await requireLost(state, body);
   const isAsked = newWal !== undefined && body.drill !== true && ask !== null;
   const { drill, confirm } = isAsked ? await ask(stillArchives(newWal)) : body;
   return { snapshot, state, history, isDrill: drill === true, isConfirmed: confirm === true };
 }
 
-/** Fetches the WAL for this recovery. Empty: nothing does. */
+/**
+ * Returns the `restore_command` that fetches the WAL for this recovery, or an empty string if there is none.
+ */
 export function restoreCommandFor(
   spec: ClusterSpec,
   { restoreCommand, archiveDirectory }: FromBackupBody,
 ): string {
   if (archiveDirectory === undefined) return restoreCommand ?? restoreCommandOf(spec);
-  // After a major upgrade the WAL is in a directory inside the one of the setting.
+  // After a major upgrade, the WAL is in a subdirectory of the configured archive directory.
   const former = directoryInCommand(restoreCommandOf(spec)) ?? "";
   const inside = former.slice(withoutMajor(former).length);
   return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${inside}`).restore_command;
@@ -250,15 +270,17 @@ async function requireLost(
   );
 }
 
-// Whether a cluster that is taken for lost still answers. Two clusters would write to one archive.
-
-/** One clause for each address of the state's members at which the cluster may live. Nothing secret is sent. */
+/**
+ * Checks whether a cluster that is believed lost still responds, because two clusters would write to the same
+ * archive. Returns one clause for each former member at whose addresses the cluster may still be running.
+ * Nothing secret is sent.
+ */
 async function signsOfLife(state: ClusterState, ignored: readonly string[]): Promise<readonly string[]> {
   const signs = await Promise.all(
     state.members.map(async ({ name, kind, apiAddress, postgresAddress }) => {
       if (!ignored.includes(apiAddress) && (await isMemberAt(apiAddress, state)))
         return `a member of '${state.name}' answers at ${apiAddress}`;
-      // PostgreSQL outlives guacamole.
+      // PostgreSQL can keep running after guacamole has exited, so its port is probed too.
       if (kind === "data" && !ignored.includes(postgresAddress) && (await listensAt(postgresAddress)))
         return `something listens at ${postgresAddress}, where the PostgreSQL of ${name} was`;
       return null;
@@ -267,7 +289,11 @@ async function signsOfLife(state: ClusterState, ignored: readonly string[]): Pro
   return signs.filter((sign) => sign !== null);
 }
 
-/** A new host at an old address belongs to no cluster. The name counts too, since the CA may have been replaced after the backup. */
+/**
+ * Checks whether a member of the lost cluster responds at the address. A new host at an old address belongs
+ * to no cluster, and so does not match. The cluster's name is accepted as well as the CA's fingerprint,
+ * because the CA may have been replaced after the backup.
+ */
 async function isMemberAt(address: string, { name, authority }: ClusterState): Promise<boolean> {
   const answer = await http({
     url: `https://${address}/v1/ca`,

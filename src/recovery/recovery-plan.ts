@@ -1,4 +1,7 @@
-/** The consequences of a recovery in sentences: what is kept, what is lost, and what is left to do. Pure. */
+/**
+ * Describes the consequences of a recovery in sentences: what is retained, what is lost, and what remains to
+ * be done on other hosts. The code is pure.
+ */
 import { formatDuration } from "../base/duration.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { NewGroupPlan } from "../cli/members/recover-ports.ts";
@@ -10,12 +13,12 @@ import type { SurvivingData } from "./surviving-data.ts";
 export interface Recovery {
   readonly before: ClusterState;
   readonly after: ClusterState;
-  /** Null: nobody has looked at it. */
+  /** The PostgreSQL data on this host. Null if the data was not inspected. */
   readonly data: SurvivingData | null;
   readonly memberId: MemberId;
-  /** The newest entry of the old cluster. */
+  /** The last entry in the old cluster's Raft log. */
   readonly last: EntryId;
-  /** How many entries at the end were not known to be committed. */
+  /** The number of entries at the end of the log that were not known to be committed. */
   readonly adoptedCount: number;
 }
 

@@ -1,4 +1,7 @@
-/** `guacamole recover set-address`: tells a stopped member where the others are, after all hosts have moved at once. */
+/**
+ * Implements `guacamole recover set-address`, which gives a stopped member the new addresses of the other
+ * members after all hosts have moved at once.
+ */
 import type { MemberId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { MovedMember, SetAddressRequest } from "../cli/members/recover-ports.ts";
@@ -10,7 +13,10 @@ import { storePaths } from "../store/marker.ts";
 import { inspectStore } from "../store/recover.ts";
 import { whyUnreadable } from "./recover-command.ts";
 
-/** Once they have found each other, each one reports its addresses itself, and what was said here is over. */
+/**
+ * Stores the other members' new peer addresses. Once the members have connected, each one reports its own
+ * addresses, which replace the stored ones.
+ */
 export async function setAddresses({
   dataDir,
   addresses,
@@ -35,11 +41,17 @@ export async function setAddresses({
 
 interface Moves {
   readonly moved: readonly (KnownPeer & { readonly name: string; readonly insteadOf: string })[];
-  /** One line is for every host, and some may not have learnt yet who joined last. */
+  /**
+   * The names that this member does not know. They are no error, because the same command is run on every
+   * host, and some hosts may not have learned yet who joined last.
+   */
   readonly unknown: readonly string[];
 }
 
-/** What `NAME=ADDRESS` says about the other members. The error is for whoever wrote it. */
+/**
+ * Interprets the `NAME=ADDRESS` arguments as moves of the other members. The error is a message for the
+ * operator.
+ */
 export function readMoves(
   state: ClusterState,
   selfId: MemberId,
@@ -57,13 +69,17 @@ export function readMoves(
     const address = completed(text, member.peerAddress);
     if (address === null)
       return err(`'${text}' is not an address: write ${name}=10.0.0.1 or ${name}=10.0.0.1:8009`);
-    // The same line is good for every host: each knows its own address from its file.
+    // This member's own address is skipped, because it comes from the configuration file. The same command
+    // therefore works on every host.
     if (member.id !== selfId) moved.push({ id: member.id, name, address, insteadOf: member.peerAddress });
   }
   return ok({ moved, unknown });
 }
 
-/** Without a port: the one that the member had. */
+/**
+ * Normalizes an address to `host:port`, or returns null if it is invalid. If `text` has no port, the port of
+ * the member's known address is used.
+ */
 function completed(text: string, known: string): string | null {
   const port = known.slice(known.lastIndexOf(":") + 1);
   const bare = text.includes(":") && !text.startsWith("[") && text.split(":").length > 2 ? `[${text}]` : text;

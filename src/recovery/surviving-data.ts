@@ -1,4 +1,7 @@
-/** What a recovery finds of PostgreSQL on this host. It only reads files: no supervisor needs to run. */
+/**
+ * Inspects the PostgreSQL data on this host for a recovery. The code only reads files, so no supervisor needs
+ * to run.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { EPOCH_ZERO } from "../base/ids.ts";
@@ -17,13 +20,17 @@ import { defaultSocketPath, type StatePaths, statePaths } from "../supervisor/st
 import { allPostgresIn, directoryId } from "../system/own-processes.ts";
 
 export interface SurvivingData {
-  /** Why it cannot be primary, as a clause. Null: nothing shows that. */
+  /** A clause that says why this data cannot be the primary's. Null if no problem was found. */
   readonly problem: string | null;
+  /** The supervisor's fencing state on disk, which includes its pledges. */
   readonly promises: FencingState;
   readonly paths: StatePaths;
 }
 
-/** Null: no configuration says where the data of this member is, or it cannot be seen from here. */
+/**
+ * Inspects the member's PostgreSQL data. Returns null if no configuration says where that data is, or if this
+ * process cannot see the data.
+ */
 export function lookAtSurvivor(
   { dataDir, configPath }: MemberPlace,
   systemIdentifier: string | null,
@@ -33,7 +40,7 @@ export function lookAtSurvivor(
   const { postgres, supervisorSocket } = config.value;
   if (postgres === null) return null;
   const paths = statePaths(postgres.dataDir);
-  // In a pod only the supervisor's container may have the volume.
+  // In a pod, the volume may be mounted only in the supervisor's container.
   if (supervisorSocket !== defaultSocketPath(postgres.dataDir) && !existsSync(paths.stateDirectory))
     return null;
   const { promisesFile } = paths;
@@ -47,7 +54,10 @@ export function lookAtSurvivor(
   }
 }
 
-/** With the epoch that wrote it, since two timelines can have the same number. The error is a clause. */
+/**
+ * Returns where the surviving WAL ends, together with the epoch that wrote it, because two timelines can have
+ * the same number. The error is a clause.
+ */
 export function walOfSurvivor(
   { paths, promises }: SurvivingData,
   { reign }: ClusterState,
@@ -70,7 +80,8 @@ export function walOfSurvivor(
 
 function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string | null {
   const { dataDirectory } = paths;
-  // A complete clone: the supervisor puts it in place at its start.
+  // The marker file means that a clone is complete. The supervisor moves that clone into place when it
+  // starts.
   if (existsSync(paths.cloneMarkFile)) return null;
   if (majorOfData(dataDirectory) === null)
     return `${dataDirectory} has no PostgreSQL data that this user can read (is its volume mounted?)`;
@@ -82,7 +93,11 @@ function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string
   return null;
 }
 
-/** The mark stays if somebody puts a backup in place of the data. Then the control file is another than the one that was kept with it. */
+/**
+ * Checks whether an unfinished `pg_rewind` has left the data inconsistent. The rewind's marker file remains
+ * even if somebody replaces the data with a backup. In that case, the control file differs from the one that
+ * was retained with the marker file.
+ */
 function isHalfRewound({ rewindMarkFile, distrustedFile, dataDirectory }: StatePaths): boolean {
   if (!existsSync(rewindMarkFile)) return false;
   const controlFile = join(dataDirectory, "global", "pg_control");

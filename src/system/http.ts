@@ -1,11 +1,20 @@
-/** Every HTTP request of the executable. Each has a limit, and says whether it may take a proxy. */
+/**
+ * Every HTTP request of the executable is made in this file. Each request has a deadline, and states whether
+ * it may use a proxy.
+ */
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
-/** `environment`: through the proxy of `HTTPS_PROXY` or `HTTP_PROXY`, unless `NO_PROXY` names the host. */
+/**
+ * How a request reaches its server. `environment` uses the proxy in `HTTPS_PROXY` or `HTTP_PROXY`, unless
+ * `NO_PROXY` names the host.
+ */
 export type Route = "direct" | "environment";
 
-/** A request. Redirects are answers like any other: following one could carry a credential to another host. */
+/**
+ * An HTTP request. Redirects are returned like any other response, because following one could carry a
+ * credential to another host.
+ */
 export interface HttpRequest {
   readonly url: string;
   readonly route: Route | { readonly unixSocket: string };
@@ -13,35 +22,48 @@ export interface HttpRequest {
   readonly signal?: AbortSignal | undefined;
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
+  /** The body, which is sent with the content type JSON. */
   readonly body?: string | undefined;
-  /** Absent: the host's own CAs. */
+  /** The TLS options. If absent, the host's CAs are trusted. */
   readonly tls?: BunFetchRequestInitTLS | undefined;
-  /** Without it the connection is closed, so one that was not verified never carries a later request. */
+  /**
+   * Keeps the connection open for later requests. By default the connection is closed, so that an unverified
+   * connection never carries a later request.
+   */
   readonly reusesConnection?: true;
   /**
-   * How much of the answer is read. A number: all, up to so many bytes (default: a mebibyte). `first-chunk`: the status counts, even
-   * if the body breaks off or has no end. `stream`: the body of a success is the caller's to read, and the deadline ends as it begins.
+   * How much of the response body is read.
+   *
+   * - A number: The whole body is read, up to that many bytes. The default is one mebibyte.
+   * - `first-chunk`: Only the first chunk is read, so the status is returned even if the body breaks off or
+   *   never ends.
+   * - `stream`: The caller reads the body of a successful response, and the deadline applies only until that
+   *   body starts.
    */
   readonly reads?: number | "first-chunk" | "stream";
 }
 
-/** An answer with any status. */
+/** An HTTP response with any status. */
 export interface HttpAnswer {
   readonly status: number;
   readonly isOk: boolean;
   readonly headers: Headers;
   readonly text: string;
-  /** In place of `text`, see `reads`. */
+  /** The body of a successful response if `reads` is `stream`. `text` is empty in that case. */
   readonly stream?: ReadableStream<Uint8Array>;
 }
 
-/** `untrusted` and `unreached` prove that nothing was sent. */
+/**
+ * A request that got no usable response. The kinds `untrusted` and `unreached` prove that nothing was sent.
+ */
 export interface HttpFailure {
   readonly kind: "untrusted" | "unreached" | "timeout" | "cancelled" | "too-large" | "broken";
-  /** A clause, or the runtime's code. It quotes neither the URL nor the proxy, which can hold passwords. */
+  /**
+   * A clause that describes the failure, or Bun's error code. It quotes neither the URL nor the proxy,
+   * because both can contain passwords.
+   */
   readonly cause: string;
-  /** The cause, and after it the variable that names a proxy, if one may be at fault. */
+  /** The cause, followed by the name of the proxy's environment variable if a proxy may be at fault. */
   readonly why: string;
 }
 
@@ -50,7 +72,7 @@ const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
 const UNREACHED =
   /^(ConnectionRefused|ECONNREFUSED|ENOENT|EACCES|FailedToOpenSocket|ENOTFOUND|EHOSTUNREACH|ENETUNREACH)$/;
 
-/** Never rejects. */
+/** Sends a request. The promise never rejects, because a failure is returned as a result. */
 export async function http(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
   const { route, body, tls, reads = BYTES_MAX } = request;
   const deadline = new AbortController();
@@ -86,7 +108,7 @@ export async function http(request: HttpRequest): Promise<Result<HttpAnswer, Htt
   }
 }
 
-/** Null: the body is longer. */
+/** Reads the whole body as text. Returns null if the body is longer than `bytesMax`. */
 async function wholeText({ body }: Response, bytesMax: number): Promise<string | null> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -107,13 +129,19 @@ async function firstChunk({ body }: Response): Promise<string> {
   }
 }
 
-/** The runtime's messages quote the URL, and guess at typos. */
+/**
+ * Returns an error's code or name. Bun's messages are not used, because they quote the URL and guess at
+ * typos.
+ */
 function codeOf(error: unknown): string {
   if (!(error instanceof Error)) return messageOf(error);
   return "code" in error ? String(error.code) : error.name;
 }
 
-/** A proxy's failure looks like the server's. */
+/**
+ * Returns a hint that the request may have used a proxy, because a proxy's failure looks like a failure of
+ * the server.
+ */
 function proxyNote({ url, route }: HttpRequest): string {
   const name = url.startsWith("https:") ? "https_proxy" : "http_proxy";
   const variable = [name, name.toUpperCase()].find((each) => process.env[each]);

@@ -1,9 +1,11 @@
 /**
- * Finds the processes that guacamole may send signals to: those that this process started, and those that work in the member's data
- * directory, by its device and inode. It does not matter how the directory is mounted or linked, or where it was moved.
+ * Finds the processes to which guacamole may send signals. They are the processes that this process has
+ * started, and those whose working directory is the member's data directory. The directory is identified by
+ * its device and inode, so it does not matter how it is mounted or linked, or where it was moved.
  *
- * Nothing else identifies a process. Another container can have the same path, with a PostgreSQL of the same name and command line. And
- * an id in a file can belong to another process in another PID namespace, or by now in this one.
+ * Nothing else identifies a process reliably. Another container can have the same path, and a PostgreSQL with
+ * the same name and command line. A pid in a file can belong to a process in another PID namespace, or may
+ * have been reused in this one.
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { assert } from "../base/assert.ts";
@@ -12,22 +14,25 @@ import type { Brand } from "../base/brand.ts";
 /** Identifies a directory by its device and inode. */
 export type DirectoryId = Brand<string, "DirectoryId">;
 
-/** Identifies a process for ever, even if its id is used again. */
+/** Identifies a process permanently, even if its pid is reused. */
 export interface StartedProcess {
   readonly pid: number;
-  /** In clock ticks since boot. */
+  /** When the process started, in clock ticks since boot. */
   readonly startTicks: number;
 }
 
-/** A process that guacamole may send signals to, with its directory. */
+/** A process to which guacamole may send signals, with its working directory. */
 export interface OwnProcess extends StartedProcess {
   readonly directory: DirectoryId;
 }
 
-/** Links are followed. Null: the directory does not exist or cannot be inspected. */
+/**
+ * Returns the device and inode of a directory, following symbolic links. Returns null if the directory does
+ * not exist or cannot be inspected.
+ */
 export function directoryId(path: string): DirectoryId | null {
   try {
-    // Not every inode number fits into a double.
+    // `bigint` is needed because not every inode number fits into a double.
     const { dev, ino } = statSync(path, { bigint: true });
     return `${dev}:${ino}` as DirectoryId;
   } catch (error) {
@@ -36,30 +41,40 @@ export function directoryId(path: string): DirectoryId | null {
   }
 }
 
-/** The working directory of a process. Null: the process has ended, or cannot be inspected. */
+/** Returns the working directory of a process, or null if the process has exited or cannot be inspected. */
 export function workingDirectoryOf(pid: number): DirectoryId | null {
   return directoryId(`/proc/${pid}/cwd`);
 }
 
-/** The process, if it works in the directory. */
+/** Returns the process with the given pid if `directory` is its working directory, and null otherwise. */
 export function processIn(directory: DirectoryId, pid: number): OwnProcess | null {
   const stat = processStat(pid);
   if (stat === null || workingDirectoryOf(pid) !== directory) return null;
   return { pid, startTicks: startTicksIn(stat), directory };
 }
 
-/** The process, if it is a `postgres` that works in the directory, as all of PostgreSQL's processes do. */
+/**
+ * Returns the process with the given pid if it is named `postgres` and `directory` is its working directory,
+ * as is true for all processes of a PostgreSQL server. Returns null otherwise.
+ */
 export function postgresIn(directory: DirectoryId, pid: number): OwnProcess | null {
-  // The name first: another process's working directory may be on a disk that hangs.
+  // The name is checked first, because the working directory of an unrelated process may be on a disk that
+  // hangs.
   return processName(pid) === "postgres" && !isInRehearsalDir(pid) ? processIn(directory, pid) : null;
 }
 
-/** Of a member's directory in a `rehearsal-dir`. Its copy is `data` in there. */
+/**
+ * Returns the name of a member's directory inside a `rehearsal-dir`. The restored copy is in its subdirectory
+ * `data`.
+ */
 export function rehearsalDirectoryName(systemIdentifier: string, member: string): string {
   return `guacamole-rehearsal-${systemIdentifier}-${encodeURIComponent(member)}`;
 }
 
-/** That disk may hang. Reading the link does not ask it, but following the link does. */
+/**
+ * Checks whether a process works in a copy inside a `rehearsal-dir`, whose disk may hang. Reading the link
+ * `/proc/<pid>/cwd` does not access that disk, but following the link would.
+ */
 function isInRehearsalDir(pid: number): boolean {
   try {
     return /\/guacamole-rehearsal-\d*-[^/]+\/data(?: \(deleted\))?$/.test(readlinkSync(`/proc/${pid}/cwd`));
@@ -69,7 +84,10 @@ function isInRehearsalDir(pid: number): boolean {
   }
 }
 
-/** `allPostgresIn` for a rehearsal's copy. It waits for that disk, so no supervisor calls it. */
+/**
+ * Does the same as `allPostgresIn`, but also finds the processes of a restore test's copy in a
+ * `rehearsal-dir`. It can block on that disk, so the supervisor never calls it.
+ */
 export function rehearsedPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
   return allProcesses().flatMap((pid) =>
     processName(pid) === "postgres" ? (processIn(directory, pid) ?? []) : [],
@@ -82,23 +100,35 @@ function allProcesses(): readonly number[] {
     .map(Number);
 }
 
-/** Every live `postgres` of the directory, including the postmaster. It takes some milliseconds. */
+/**
+ * Returns every running `postgres` process of the directory, including the postmaster. The scan takes a few
+ * milliseconds.
+ */
 export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
   return allProcesses().flatMap((pid) => postgresIn(directory, pid) ?? []);
 }
 
-/** The children of a postmaster. Much quicker than `allPostgresIn` on a host with many processes, but it may miss one while others end. */
+/**
+ * Returns the child processes of a postmaster. This is much quicker than `allPostgresIn` on a host with many
+ * processes, but it may miss a child while other children exit.
+ */
 export function postgresChildrenOf({ pid, directory }: OwnProcess): readonly OwnProcess[] {
   return childIdsOf(pid)?.flatMap((child) => postgresIn(directory, child) ?? []) ?? allPostgresIn(directory);
 }
 
-/** Null: the process has ended, or this kernel does not list children. */
+/**
+ * Returns the pids of a process's children. Returns null if the process has exited, or if this kernel does
+ * not list children.
+ */
 export function childIdsOf(pid: number): readonly number[] | null {
   const children = readProcess(pid, `task/${pid}/children`);
   return children === null ? null : (children.match(/\d+/g) ?? []).map(Number);
 }
 
-/** The children of a process, by the process table alone: no disk is asked. None if it has ended. */
+/**
+ * Returns the children of a process from the process table, without accessing any disk. The list is empty if
+ * the process has exited.
+ */
 export function childrenOf({ pid, startTicks }: StartedProcess): readonly StartedProcess[] {
   if (childOf(pid)?.startTicks !== startTicks) return [];
   return allProcesses().flatMap((each) => {
@@ -107,20 +137,25 @@ export function childrenOf({ pid, startTicks }: StartedProcess): readonly Starte
   });
 }
 
-/** Whether a process of this group works in the directory. The group's leader may have ended. */
+/**
+ * Checks whether any process of a process group works in the directory. The group's leader may have exited.
+ */
 export function hasGroupIn(directory: DirectoryId, group: number): boolean {
   return allProcesses().some(
     (pid) => Number(processStat(pid)?.[2]) === group && workingDirectoryOf(pid) === directory,
   );
 }
 
-/** Changes whenever the process computes, reads or writes. No disk is asked. */
+/** Returns a value that changes whenever the process uses CPU time, reads or writes. No disk is accessed. */
 export function activityOf(pid: number): string {
   const stat = processStat(pid);
   return [pid, stat?.[11], stat?.[12], readProcess(pid, "io")].join();
 }
 
-/** The same for all processes of a group, and whenever one begins or ends. */
+/**
+ * Returns a value that changes whenever any process of a process group uses CPU time, reads, writes, starts
+ * or exits.
+ */
 export function activityOfGroup(group: number): string {
   return allProcesses()
     .filter((pid) => Number(processStat(pid)?.[2]) === group)
@@ -128,40 +163,56 @@ export function activityOfGroup(group: number): string {
     .join();
 }
 
-/** A program that this process has just started. Null: it has ended already. */
+/**
+ * Returns the identity of a process, typically one that this process has just started. Returns null if the
+ * process has already exited.
+ */
 export function childOf(pid: number): StartedProcess | null {
   const stat = processStat(pid);
   return stat === null ? null : { pid, startTicks: startTicksIn(stat) };
 }
 
-/** Sends a signal to a process of guacamole's. If it has ended, nothing happens, even if its id is used again. */
+/**
+ * Sends a signal to one of guacamole's own processes. If the process has exited, nothing happens, even if its
+ * pid has been reused.
+ */
 export function signalOwn(own: OwnProcess, signal: NodeJS.Signals): void {
   const stat = processStat(own.pid);
   if (stat === null || startTicksIn(stat) !== own.startTicks) return;
   const isChild = Number(stat[1]) === process.pid;
   const place = workingDirectoryOf(own.pid);
   assert(
-    // A child may not have entered its directory yet, and an ending process has none any more.
+    // A child may not have changed to its directory yet, and an exiting process no longer has a working
+    // directory.
     isChild || place === null || place === own.directory,
     "only a process that works in our very data directory gets a signal",
   );
   signalProcess(own, signal);
 }
 
-/** Sends a signal to exactly this process, not to a later one with its id. It may have ended. */
+/**
+ * Sends a signal to exactly the given process, and never to a later one with the same pid. The process may
+ * have exited.
+ */
 export function signalProcess({ pid, startTicks }: StartedProcess, signal: NodeJS.Signals): void {
   const stat = processStat(pid);
   if (stat !== null && startTicksIn(stat) === startTicks) send(pid, signal);
 }
 
-/** Sends SIGKILL to a process group that this process has led. It may be gone. */
+/**
+ * Sends SIGKILL to the process group that the given process leads or has led. The group may no longer exist.
+ */
 export function killGroup({ pid, startTicks }: StartedProcess): void {
   const stat = processStat(pid);
-  // While the group has a member, no new process gets its number. So if a new process has it, the group is gone.
+  // A group's id is not reused as a pid while the group has a member. So if a different process has that pid,
+  // the group no longer exists.
   if (stat === null || startTicksIn(stat) === startTicks) send(-pid, "SIGKILL");
 }
 
-/** The fields of `/proc/<pid>/stat` after the name (which can contain anything), from the state on. Null: no such process. */
+/**
+ * Returns the fields of `/proc/<pid>/stat` from the state on, or null if there is no such process. The
+ * process name before the state is skipped, because it can contain any character.
+ */
 export function processStat(
   pid: number,
   of: "process" | "main-thread" = "process",
@@ -170,12 +221,14 @@ export function processStat(
   return text === null ? null : text.slice(text.lastIndexOf(")") + 2).split(" ");
 }
 
-/** When the process started, in clock ticks since boot. */
+/** Returns when the process started, in clock ticks since boot. */
 export function startTicksIn(stat: readonly string[]): number {
   return Number(stat[19]);
 }
 
-/** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
+/**
+ * Reads one of a process's files in `/proc`. Returns null if the process has exited or cannot be inspected.
+ */
 export function readProcess(
   pid: number,
   file:
@@ -208,10 +261,13 @@ function send(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** `ESRCH`: the process ended meanwhile. */
+/**
+ * The error codes for a process that has exited or may not be inspected. `ESRCH` means that the process
+ * exited during the read.
+ */
 const GONE_OR_HIDDEN: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM"]);
 
-/** Whether reading from /proc failed because the process has ended, or belongs to somebody else. */
+/** Checks whether reading from `/proc` failed because the process has exited, or belongs to another user. */
 export function isGoneOrHidden(error: unknown): boolean {
   return error instanceof Error && "code" in error && GONE_OR_HIDDEN.has(error.code);
 }

@@ -1,4 +1,7 @@
-/** The one place where programs are started: run to their end within a limit, at a person's terminal, or to outlast this process. */
+/**
+ * All external programs are started in this file. A program either runs to completion within a limit, runs
+ * interactively at the user's terminal, or runs as a daemon that outlives this process.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { messageOf } from "../base/message-of.ts";
@@ -9,27 +12,33 @@ import { type Limit, overdue, type ReachedLimit, watchLimit } from "./program-li
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface ProgramOptions {
-  /** In addition to the common variables. */
+  /** Environment variables in addition to those of `programEnvironment`. */
   readonly environment?: Environment;
-  /** The working directory. It identifies a program that survives its supervisor, because nothing else works there. */
+  /**
+   * The working directory. It identifies a program that survives its supervisor, because no other process
+   * works in that directory.
+   */
   readonly directory?: string;
-  /** All of its standard input. */
+  /** The program's entire standard input. */
   readonly input?: string;
-  /** Called for each line of standard error (progress). */
+  /** Called for each line of standard error, where programs report their progress. */
   readonly onErrorLine?: (line: string) => void;
   /** Called for each line of standard output. */
   readonly onOutputLine?: (line: string) => void;
-  /** An open file that gets both outputs instead. */
+  /** A file descriptor that receives standard output and standard error, which are then not collected. */
   readonly output?: number;
-  /** Otherwise the result has only the end of a long output. */
+  /** Retains all of standard output. By default, the result has only the end of a long output. */
   readonly keepsAllOutput?: true;
-  /** Called when the program runs, with the id of its process and process group. */
+  /** Called once the program is running, with its pid, which is also the id of its process group. */
   readonly onStarted?: (pid: number) => void;
-  /** See `inBackground`. */
+  /** Whether the program runs with a lower priority than PostgreSQL. See `inBackground`. */
   readonly isBackground?: boolean;
 }
 
-/** How a job runs a program, so that a cancellation or the next supervisor ends it. */
+/**
+ * The options with which a job runs a program, so that a cancellation or the next supervisor can terminate
+ * the program.
+ */
 export interface JobProgram extends Required<Pick<ProgramOptions, "directory" | "onStarted">> {
   readonly signal: AbortSignal;
 }
@@ -42,29 +51,41 @@ export interface ProgramOutput {
 }
 
 export interface ProgramFailure {
-  /** What failed, with the end of the program's output, or the limit that ended it. */
+  /** Says what failed, with the end of the program's output or with the limit that stopped the program. */
   readonly message: string;
   readonly stderr: string;
-  /** Its `signal` has ended it. */
+  /** Whether the program was stopped through its `signal`. */
   readonly wasCancelled: boolean;
-  /** `deadlineMs` or `stillMs` has ended it, which says nothing about the data that it worked on. */
+  /**
+   * Whether `deadlineMs` or `stillMs` stopped the program. A timeout says nothing about the data that the
+   * program worked on.
+   */
   readonly hasTimedOut: boolean;
-  /** Absent: it did not end by itself. */
+  /** The exit code. Absent if the program did not exit by itself. */
   readonly exitCode?: number;
 }
 
 export type ProgramResult = Result<ProgramOutput, ProgramFailure>;
 
-/** For a program that reads a few small files. Only a disk or a name service that hangs makes it take this long. */
+/**
+ * The deadline for a program that only reads a few small files. Such a program takes this long only if a disk
+ * or a name service hangs.
+ */
 export const BRIEF_MS_MAX = 60_000;
 
-/** How much of a program's output is kept. */
+/** How many characters at the end of a program's output are retained. */
 const KEPT_CHARACTERS = 64 * 1024;
 const TOLD_CHARACTERS = 2000;
-/** A tenth of an ordinary process's share: on a busy host it still comes to an end. */
+/**
+ * This nice value gives a tenth of an ordinary process's CPU share, so the program still finishes on a busy
+ * host.
+ */
 const BACKGROUND_NICE = 10;
 
-/** `setpriv` only gives up rights: messages name the program that it starts. */
+/**
+ * Returns the program's name for messages. `setpriv` only drops privileges, so the program that it starts is
+ * named instead.
+ */
 function nameOf(command: readonly string[]): string {
   const isSetpriv = command[0]?.endsWith("setpriv") === true;
   return command[isSetpriv ? command.indexOf("--") + 1 : 0] ?? "";
@@ -86,10 +107,12 @@ function resultOf(
 }
 
 /**
- * Runs a program in a process group of its own, so that the limit ends its children too. Resolves when the program and its output have
- * ended, or soon after a time limit. Never rejects: a failed program is a result.
+ * Runs a program in its own process group, so that a limit also kills its children. Resolves when the program
+ * has exited and its output has ended, or soon after a time limit. Never rejects, because a failure is
+ * returned as a result.
  *
- * After a cancellation it waits even for a program that hangs, which may still write where its job cleans up, or makes the next attempt.
+ * After a cancellation, the function waits even for a program that hangs. That program could otherwise still
+ * write to a directory that its job is cleaning up, or is using for the next attempt.
  */
 export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
   const file = nameOf(run.command);
@@ -126,20 +149,20 @@ export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
       return err(failure(`${file} ${limit.reached.words}`, stderr.text, limit.reached));
     return resultOf(file, child, { stdout: stdout.text, stderr: stderr.text });
   } catch (error) {
-    // Nobody reads its output any more.
+    // The program is killed, because nobody reads its output any more.
     kill();
     return err(failure(`${file} could not be followed to its end: ${messageOf(error)}`, "", limit.reached));
   } finally {
     child.unref();
-    // A pipe that has failed is in the result already.
+    // Errors from closing are ignored, because the failure of a pipe is already in the result.
     await Promise.allSettled([stdout.close(), stderr.close()]);
   }
 }
 
 /**
- * For a brief program whose failure is taken as an answer, such as "this file is damaged".
+ * Runs a short program whose failure the caller takes as an answer, such as "this file is damaged".
  *
- * @throws {Error} if it times out, so that nobody takes a disk that hangs for that answer.
+ * @throws {Error} if the program times out, so that a hanging disk is not mistaken for that answer.
  */
 export async function askProgram(
   command: readonly string[],
@@ -151,8 +174,9 @@ export async function askProgram(
 }
 
 /**
- * Stops this thread until the program ends, so it is for commands and for the start of a process. It has this process's environment
- * and directory unless it is given others. @throws {Error} if it cannot be started.
+ * Runs a program and blocks this thread until it exits, so use this only in commands and at the start of a
+ * process. By default, the program has this process's environment and working directory.
+ * @throws {Error} if the program cannot be started.
  */
 export function runBlocking(
   command: readonly string[],
@@ -166,23 +190,33 @@ export function runBlocking(
   return resultOf(file, ran, { stdout: ran.stdout.toString(), stderr });
 }
 
-/** The person at the terminal is its limit. @returns its exit code. */
+/**
+ * Runs a program interactively. There is no time limit, because the user at the terminal can stop the
+ * program.
+ * @returns the program's exit code.
+ */
 export function runAtTerminal(command: readonly string[], env: Environment = process.env): Promise<number> {
   return Bun.spawn([...command], { stdio: ["inherit", "inherit", "inherit"], env }).exited;
 }
 
 export interface Daemon {
-  /** All of it. */
+  /** The daemon's complete environment. Nothing is inherited from this process. */
   readonly environment: Environment;
   readonly directory: string;
-  /** For both outputs. A number is an open file. */
+  /** The destination of standard output and standard error. A number is a file descriptor. */
   readonly output: number | "inherit" | "ignore";
   readonly user?: { readonly uid: number; readonly gid: number };
-  /** It stays in this process's session, so Ctrl-C reaches it, and this process waits for it. */
+  /**
+   * Keeps the program in this process's session, so that Ctrl-C reaches it. This process then also waits for
+   * the program before it exits.
+   */
   readonly isAttached?: true;
 }
 
-/** Starts a program that has no end of its own, and outlasts this process. @throws {Error} if it cannot be started. */
+/**
+ * Starts a program that runs indefinitely, and can outlive this process.
+ * @throws {Error} if the program cannot be started.
+ */
 export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
   command: readonly string[],
   { environment: env, directory: cwd, output, user, isAttached, input }: Daemon & { readonly input?: Input },
@@ -193,7 +227,7 @@ export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
   return child;
 }
 
-/** Those that are set, and kept. */
+/** Returns the environment variables that are set and whose names `isKept` accepts. */
 export function variablesOf(
   environment: Environment,
   isKept: (name: string) => boolean,
@@ -203,8 +237,8 @@ export function variablesOf(
 }
 
 /**
- * The environment of PostgreSQL's programs: without libpq's variables (such as PGPASSWORD and PGOPTIONS), and with English messages,
- * because some of them are parsed.
+ * Returns the environment for PostgreSQL's programs. It omits libpq's variables (such as PGPASSWORD and
+ * PGOPTIONS), and selects English messages, because some of the messages are parsed.
  */
 export function programEnvironment(environment: Environment): Record<string, string> {
   return {
@@ -213,26 +247,32 @@ export function programEnvironment(environment: Environment): Record<string, str
   };
 }
 
-/** Whether libpq or a tool of PostgreSQL's reads it; those of the server alone (`PG_OOM_ADJUST_FILE`) and of pgBackRest are none. */
+/**
+ * Checks whether libpq or one of PostgreSQL's tools reads an environment variable. This excludes the
+ * variables that only the server reads (`PG_OOM_ADJUST_FILE`), and those of pgBackRest.
+ */
 export function isLibpqVariable(name: string): boolean {
   return /^PG(?!_|BACKREST)/.test(name);
 }
 
 /**
- * The environment for the server: all that was given to this process, since its own commands (`archive_command`) and libraries
- * (Kerberos, OpenSSL) are told by it where things are; but nothing that is libpq's, or ours.
+ * Returns the environment for the PostgreSQL server. The server inherits this process's variables, because
+ * its commands (`archive_command`) and libraries (Kerberos, OpenSSL) find their files through them. Only the
+ * variables of libpq, guacamole and its runtime are removed.
  */
 export function serverEnvironment(environment: Environment, dataDirectory: string): Record<string, string> {
   const kept = variablesOf(environment, (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name));
-  // As `pg_ctl` does.
+  // `PGDATA` is set as `pg_ctl` sets it.
   return { ...kept, LC_ALL: "C", PGDATA: dataDirectory };
 }
 
 /**
- * A service manager can start the member with high priority (`Nice=-10`), so that it decides in time on a busy host. The programs that
- * it starts cause the load, so they get the ordinary priority (setpriority(2); everybody may lower a priority).
+ * Resets a program to the ordinary scheduling priority. A service manager can start the member with a high
+ * priority (`Nice=-10`), so that the member decides in time on a busy host. The programs that the member
+ * starts cause the load, so they must not inherit that priority. Every user may lower a priority
+ * (setpriority(2)).
  *
- * @param pid a program that was just started; it may have ended.
+ * @param pid a program that was just started, and may already have exited.
  */
 export function giveOrdinaryPriority(pid: number): void {
   if (getPriority() >= 0) return;
@@ -244,8 +284,9 @@ export function giveOrdinaryPriority(pid: number): void {
 }
 
 /**
- * A command that yields to the member's PostgreSQL, with all that it starts. The priority for disks follows from that for the processor
- * (ioprio_set(2)), and when memory runs out the kernel ends it first.
+ * Wraps a command so that it and all its children have a lower priority than the member's PostgreSQL. The I/O
+ * priority follows from the CPU priority (ioprio_set(2)). When memory runs out, the kernel kills the command
+ * first.
  */
 function inBackground(command: readonly string[]): readonly string[] {
   const script = `echo 1000 > /proc/self/oom_score_adj; exec nice -n ${Math.max(0, BACKGROUND_NICE - getPriority())} "$@"`;
@@ -253,8 +294,9 @@ function inBackground(command: readonly string[]): readonly string[] {
 }
 
 /**
- * The service manager can have the kernel spare guacamole and the server when memory runs out (`OOMScoreAdjust=-900`). Programs that come and go
- * are no such loss, and everybody may give this protection up.
+ * Removes a program's inherited protection from the OOM killer. The service manager can protect guacamole and
+ * the server (`OOMScoreAdjust=-900`), but the loss of a short-lived program matters much less. Every user may
+ * give up this protection.
  */
 function loseProtection(pid: number): void {
   if (Number(readFileSync("/proc/self/oom_score_adj", "utf8")) >= 0) return;
@@ -265,7 +307,7 @@ function loseProtection(pid: number): void {
   }
 }
 
-/** `text` has the output so far, also if its end never comes. */
+/** Collects the output of a stream. `text` holds the output so far, even if the stream never ends. */
 function collect(stream: unknown, onLine: ((line: string) => void) | undefined, keptMax: number) {
   const reader = stream instanceof ReadableStream ? stream.getReader() : null;
   return {

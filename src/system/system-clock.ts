@@ -1,6 +1,9 @@
 import type { Clock } from "../base/clock.ts";
 
-/** The real time. It is monotonic, from `performance`; `Bun.nanoseconds` gives all threads of a process the same origin. */
+/**
+ * The real clock. `nowMs` is monotonic, and uses `Bun.nanoseconds`, which has the same origin in all threads
+ * of a process.
+ */
 export const systemClock: Clock = {
   nowMs: () => Bun.nanoseconds() / 1e6,
   wallMs: () => Date.now(),

@@ -1,7 +1,7 @@
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
 import type { Random } from "../base/random.ts";
 
-/** Real random numbers. */
+/** The real source of random numbers, as opposed to the seeded one in tests. */
 export const systemRandom: Random = {
   integer: (min, max) => randomInt(min, max + 1),
 };
@@ -10,7 +10,7 @@ export function newId(): string {
   return randomUUID();
 }
 
-/** 192 bits as text of A-Z, a-z, 0-9, and '-'. */
+/** Returns a secret that is generated from 192 random bits, and consists of A-Z, a-z, 0-9 and '-'. */
 export function newSecret(): string {
   return randomBytes(24).toString("base64url").replaceAll("_", "-");
 }

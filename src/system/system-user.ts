@@ -1,4 +1,7 @@
-/** The users of this host, by the system's database. Bun's `userInfo()` uses `$USER`, which a service, a container or `setpriv` may not set, or set wrongly. */
+/**
+ * Looks up this host's users in the system's user database. Bun's `userInfo()` is not used, because it reads
+ * `$USER`, which a service, a container or `setpriv` may leave unset or set wrongly.
+ */
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { BRIEF_MS_MAX, type ProgramRun, runBlocking, runProgram } from "./program.ts";
@@ -9,21 +12,31 @@ export interface SystemUser {
   readonly gid: number;
 }
 
-/** Null: there is no such user. @throws {Error} if the database does not answer. */
+/**
+ * Runs `id`, and returns its output, or null if there is no such user.
+ * @throws {Error} if the user database does not respond.
+ */
 function askId(...args: readonly string[]): string | null {
   const ran = runBlocking(["id", ...args], { deadlineMs: BRIEF_MS_MAX });
   if (!ran.ok && ran.error.hasTimedOut) throw new Error(ran.error.message);
   return ran.ok ? ran.value.stdout.trim() : null;
 }
 
-/** @param name absent: this process's user. @returns null if there is none. */
+/**
+ * Looks up a system user.
+ * @param name the user's name, by default that of this process's user.
+ * @returns null if there is no such user.
+ */
 export function findUser(name = askId("-un")): SystemUser | null {
   if (name === null) return null;
   const [uid, gid] = [askId("-u", "--", name), askId("-g", "--", name)];
   return uid === null || gid === null ? null : { name, uid: Number(uid), gid: Number(gid) };
 }
 
-/** PostgreSQL compares the names of clients. @throws {Error} if the system does not know the user: then PostgreSQL would not run either. */
+/**
+ * Returns this process's user. The name is needed because PostgreSQL compares the user names of its clients.
+ * @throws {Error} if the system does not know the user, in which case PostgreSQL would not run either.
+ */
 export function ownUser(): { readonly uid: number; readonly username: string } {
   const [uid, username] = [process.getuid?.() ?? 0, askId("-un")];
   if (username !== null) return { uid, username };
@@ -32,7 +45,10 @@ export function ownUser(): { readonly uid: number; readonly username: string } {
   );
 }
 
-/** PostgreSQL's. @throws {Error} where there is none of that name, or it is root. */
+/**
+ * Returns the system user as which PostgreSQL runs.
+ * @throws {Error} if there is no user of that name, or if the user is root.
+ */
 export function systemUser(name: string): SystemUser {
   const user = findUser(name);
   if (user === null)
@@ -43,8 +59,8 @@ export function systemUser(name: string): SystemUser {
 }
 
 /**
- * The same command with the rights of a system user and its groups, if this process runs as root; otherwise unchanged. The error says
- * why that is impossible.
+ * If this process runs as root, wraps a command so that it runs as the given system user, with that user's
+ * groups. Otherwise the command is returned unchanged. The error says why the user cannot be changed.
  */
 export function asSystemUser(user: string, command: readonly string[]): Result<readonly string[], string> {
   if (process.getuid?.() !== 0) return ok(command);
@@ -58,7 +74,10 @@ export function asSystemUser(user: string, command: readonly string[]): Result<r
   }
 }
 
-/** Runs an operator's program by `asSystemUser`. @returns its output, or why it failed. */
+/**
+ * Runs a program that the operator has configured, through `asSystemUser`.
+ * @returns the program's output, or the reason why it failed.
+ */
 export async function runAsUser(user: string, run: ProgramRun): Promise<Result<string, string>> {
   const command = asSystemUser(user, run.command);
   if (!command.ok) return err(`${run.command[0]} was not run: ${command.error}`);
@@ -66,7 +85,10 @@ export async function runAsUser(user: string, run: ProgramRun): Promise<Result<s
   return ran.ok ? ok(ran.value.stdout.trim()) : err(ran.error.message);
 }
 
-/** `setpriv` keeps the user's supplementary groups (Debian's `ssl-cert`), which a plain uid and gid drop. */
+/**
+ * Wraps a command in `setpriv`. That keeps the user's supplementary groups (such as Debian's `ssl-cert`),
+ * which setting only a uid and a gid would drop.
+ */
 export function withRights(
   setpriv: string,
   { uid, gid }: SystemUser,

@@ -1,10 +1,13 @@
 import { runBlocking } from "./program.ts";
 import { asSystemUser } from "./system-user.ts";
 
-/** A storage on the network may hang. */
+/** The deadline for accessing a storage directory, which may be on a network file system that hangs. */
 export const STORAGE_MS_MAX = 20_000;
 
-/** As a sentence; null: the user that PostgreSQL would run as may write there. `path` null: whether there is such a user at all. */
+/**
+ * Returns the reason why the user as which PostgreSQL would run cannot write to `path`, or null if that user
+ * can. If `path` is null, it only checks that a process that runs as root could switch to that user.
+ */
 export function whyNotWritable(path: string | null, user: string): string | null {
   const command = asSystemUser(user, path === null ? [] : ["test", "-w", path]);
   if (!command.ok) return command.error;

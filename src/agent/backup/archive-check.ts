@@ -1,6 +1,10 @@
 /**
- * Finds out what can be restored: one member fetches the WAL that its backups need, file by file, beside all other work. The others keep
- * its record, and go on from there if it falls to them. The decisions are in `decision/backup/check-archive.ts`.
+ * Finds out which period can be restored. One member, the *checker*, fetches the WAL that its backups need
+ * through `restore_command`, file by file and in the background. Only WAL that the command has returned is
+ * reported as restorable.
+ *
+ * The checker publishes its progress as a `CheckedWal` record. The other members keep a copy of that record,
+ * and continue from it if they become the checker. The decisions are in `decision/backup/check-archive.ts`.
  */
 
 import { isSameJson } from "../../base/json-hash.ts";
@@ -46,66 +50,78 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { OfferAgain, type OfferAgainOptions } from "./offer-again.ts";
 
-/** Keeps the record through a restart of all members. */
+/** Stores the `CheckedWal` record, so that it survives a restart of all members. */
 export interface CheckedWalStore {
-  /** Null: there is none. */
+  /** Returns null if no record is stored. */
   readonly read: () => CheckedWal | null;
   readonly write: (checked: CheckedWal) => void;
 }
 
-/** What the check needs of its member. */
+/** What the archive check needs from its member. */
 export interface ArchiveCheckOptions extends OfferAgainOptions {
   readonly supervisor: Askable;
-  /** The size of a WAL file. Null: nothing is archived. */
+  /** Returns the size of a WAL segment, or null if the cluster does not archive. */
   readonly segmentBytes: () => number | null;
-  /** As in `ArchiverReport`. */
+  /** Returns a fingerprint of the tablespaces, which changes when one is created or dropped. */
   readonly tablespaceMark: () => string;
-  /** Null: the host's file names none. */
+  /** Null if the host's configuration file names no backup tool. */
   readonly backupTool: HostTool | null;
   readonly checkedStore: CheckedWalStore;
 }
 
 const TURN_MS = 1_000;
-/** After a fetch the archive is left alone for as long as that took, within these limits. */
+/** After each fetch, the check pauses for as long as the fetch took, but within these limits. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
 /**
- * How often backups are listed; until there is one, somebody waits for it. pgBackRest's list costs a process, and requests to a storage that
- * may charge for each. The end of a backup's operation, a new tablespace, and WAL that is newly missing, have them listed at once.
+ * The intervals at which backups are listed. The interval is shorter while there is no backup, because
+ * somebody is then waiting for the first one. A pgBackRest listing costs a process, and requests to a storage
+ * that may charge for each. Backups are also listed immediately when a backup operation ends, when the
+ * tablespaces change, and when a WAL file is newly missing.
  */
 const LIST_MS = {
   pg_basebackup: { some: 15_000, none: 5_000 },
   pgbackrest: { some: 600_000, none: 60_000 },
 } as const;
+/** How long this member leaves the check to others after its supervisor has failed a request. */
 const UNABLE_MS = 60_000;
 const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 
-/** Runs on every member with data. No turn waits for the archive or for the storage of backups: both may hang. */
+/**
+ * The side loop of the archive check, which runs on every member with data. No iteration waits for the
+ * archive or for the backup storage, because both may hang.
+ */
 export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideLoop {
   readonly name = "archive-check";
   #checked = this.options.checkedStore.read();
   #stored = this.#checked;
   #looks = NO_LOOKS;
-  /** Null: the record is not this process's own work. */
+  /**
+   * Tracks how long ago the newest segments were fetched. Null until this process has started to work on the
+   * record as the checker.
+   */
   #ageing: Ageing | null = null;
   readonly #offers = new OfferAgain(this.options);
-  /** Oldest first. Null: not known. */
+  /** The listed backups, oldest first. Null if they are not known. */
   #backups: readonly Backup[] | null = null;
-  /** By the monotonic clock. These two are infinite while a request is open. */
+  /**
+   * When the next listing and the next fetch are due, by the monotonic clock. Each is infinite while its
+   * request is pending.
+   */
   #listAtMs = Number.NEGATIVE_INFINITY;
   #fetchAtMs = Number.NEGATIVE_INFINITY;
   #ableAtMs = Number.NEGATIVE_INFINITY;
-  /** The last operation that has made a backup. */
+  /** The id of the last backup operation that succeeded. */
   #madeId: string | undefined;
   #isListOld = false;
-  /** The last removal that had ended when the list was asked for. */
+  /** The id of the last expiry that had ended when the listing was requested. */
   #listedAfter: string | undefined;
-  /** The tablespaces with which the list has compared the backups. */
+  /** The fingerprint of the tablespaces with which the last listing compared the backups. */
   #listedMark = "";
   #listedTool: BackupTool | null = null;
   #status: CheckStatus | null = null;
 
-  /** Null: there is no archive. */
+  /** This member's part in the check, for its status. Null if the cluster has no archive. */
   get status(): CheckStatus | null {
     return this.#status;
   }
@@ -116,24 +132,25 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     return hasArchive() ? delayMs : { until: hasArchive };
   }
 
-  /** @returns milliseconds until the next turn. */
+  /** Runs one iteration. @returns the milliseconds until the next iteration. */
   look(): number {
     const { consensus, clock } = this.options;
     const segmentBytes = this.options.segmentBytes();
     const own = this.options.status();
     if (segmentBytes === null) this.#status = null;
-    // During a promotion the history is not known, and what was said before stands.
+    // During a promotion the timeline history is unknown, so the previous status remains valid.
     const history = consensus.state.reign?.lineage ?? null;
     if (segmentBytes === null || own === null || history === null) return TURN_MS;
     const nowMs = clock.nowMs();
     const backupTool = toolInUse(this.options.backupTool, consensus.state.spec);
     if (backupTool === null) this.#backups = [];
-    // The spec may name another stanza.
+    // The spec may have been changed to name another stanza.
     this.#isListOld ||= backupTool !== null && !isSameJson(backupTool, this.#listedTool);
     const made = consensus.state.operations.findLast(
       ({ kind, status }) => kind === "backup" && status === "succeeded",
     );
-    // Backups that a running removal takes are left out below. After its end the list may have some that are gone with their WAL.
+    // While an expiry runs, `isBackupOf` leaves out the backups that it removes. After it has ended, an older
+    // listing may still contain backups that are gone together with their WAL.
     const { expiry } = consensus.state;
     const isOutdated = this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfter;
     if (made?.id !== this.#madeId || isOutdated) this.#isListOld = true;
@@ -183,7 +200,11 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     return this.#fetchAtMs > nowMs ? Math.min(TURN_MS, this.#fetchAtMs - nowMs) : TURN_MS;
   }
 
-  /** Null: there is no command, or the record is of others and this process has not had an answer yet. */
+  /**
+   * Updates the record, starts the next fetch if one is due, and returns what can be restored. Returns null
+   * if there is no `restore_command`, or if the record comes from other processes and this process has not
+   * had a response from the archive yet.
+   */
   #check(
     own: MemberStatus,
     statuses: readonly MemberStatus[],
@@ -211,13 +232,17 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
     const verdict = verdictOf(view, archive?.fromWal ?? null);
     if (verdict.missing === null) return verdict;
-    // Until the backups are listed anew, the file may be one that has expired with its backup.
+    // The file is not offered while a new listing is due or pending, because it may have expired together
+    // with its backup.
     if (!this.#isListOld && Number.isFinite(this.#listAtMs))
       void this.driver.guard(this.#offer(view, statuses));
     return { ...verdict, missing: { ...verdict.missing, ...this.#offers.refusalOf(verdict.missing.wal) } };
   }
 
-  /** The file counts only when it has come back here, too. */
+  /**
+   * Asks the members that have the missing file to archive it again. The file is recorded as present only
+   * after this member has fetched it too.
+   */
   async #offer(view: CheckView, statuses: readonly MemberStatus[]): Promise<void> {
     if (view.checked.missing === null) return;
     const { file, why } = view.checked.missing;
@@ -240,13 +265,14 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       const { ancestors } = view.history;
       const { walProblem } = await ask(supervisor, { kind: "check-wal", wal, restoreCommand, ancestors });
       const checked = this.#checked;
-      // The answer is of the command and the history that were asked about.
+      // The result applies only to the `restore_command` and the timeline history with which it was
+      // requested.
       if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
         return;
       const problem = walProblem === null ? null : { member, why: walProblem };
       if (problem !== null && !isSameJson(file, checked.missing?.file)) {
         log.warn("archive.not-returned", { wal, why: walProblem });
-        // It may have expired with its backup.
+        // The file may have expired together with its backup, so the backups are listed again.
         this.#isListOld = true;
       }
       this.#note(afterCheck({ ...view, checked }, file, problem));
@@ -257,7 +283,8 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
         failedAtMs: problem === null ? this.#looks.failedAtMs : atMs,
       };
     } catch (error) {
-      // That says nothing of the archive. A supervisor of 0.3.0 does not know the request.
+      // A failed request to the supervisor is no evidence about the archive. A supervisor of release 0.3.0
+      // does not know this request.
       log.info("archive.check-failed", { wal, error: messageOf(error) });
       this.#ableAtMs = clock.nowMs() + UNABLE_MS;
     } finally {
@@ -297,7 +324,8 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     try {
       this.options.checkedStore.write(checked);
     } catch (error) {
-      // The other members have it, and at worst files are fetched once more.
+      // A failure is harmless, because the other members have the record. At worst, files are fetched once
+      // more.
       this.options.log.warn("archive.check-not-kept", { error: messageOf(error) });
     }
   }
@@ -310,7 +338,11 @@ function nameOf(file: NeededFile, { history, segmentBytes }: Along): string {
   return segmentName(timelineOfSegment(history, file.lsn, segmentBytes), file.lsn as Lsn, segmentBytes);
 }
 
-/** By the primary's word. Until a new one has archived a file, it may name one of a history that was left. */
+/**
+ * Returns the end of the archive according to the primary's status, and the latest position whose time is
+ * known. Until a new primary has archived a file, its status may name a file of an abandoned timeline, which
+ * is ignored.
+ */
 function endOfArchive(archive: ArchiveStatus | undefined, along: Along) {
   const at = (wal: string | null | undefined, bytes: number): Position | null => {
     const segment = parseWalSegment(wal ?? "", along.segmentBytes);
@@ -318,7 +350,7 @@ function endOfArchive(archive: ArchiveStatus | undefined, along: Along) {
     return { timeline: segment.timeline, lsn: (segment.startLsn + bytes) as Lsn };
   };
   const last = at(archive?.lastWal, along.segmentBytes);
-  // After a failover it may know of a gap that follows the last file.
+  // After a failover, the primary may know of a gap that follows the last archived file.
   const afterGap = at(archive?.fromWal, 0);
   const completeAt = archive?.completeAt ?? null;
   return {
@@ -339,7 +371,9 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
     return { ...told, missing: null };
   const { file, member, why } = missing;
   const [wal, startLsn] = [nameOf(file, view), view.backups.at(-1)?.start.lsn ?? Infinity];
-  // If not even the first file comes back, the command may be broken: unless it has returned that file before, or that was never archived.
+  // If even the newest backup's first WAL file is not returned, the command may be broken, and that is not
+  // reported as a gap. It is a gap if the command has returned that file before, or if the file was never
+  // archived.
   const isFirstLost = (reached?.lsn ?? 0) > startLsn || wal < (fromWal ?? "");
   const isGap = "lsn" in file && (file.lsn > startLsn || (file.lsn === startLsn && isFirstLost));
   return { ...told, missing: { wal, member, why, ...(isGap ? { isGap } : {}) } };

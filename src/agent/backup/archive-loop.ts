@@ -1,6 +1,12 @@
 /**
- * Knows how far the archive has all WAL, and tells the supervisor, which keeps it for a promotion. After one it has archived what the
- * members before it had not. The decisions are `decideArchive`'s.
+ * Tracks the range of WAL that the archive has without a gap, and reports that range to the supervisor, which
+ * stores it for a later promotion. The primary learns the range from PostgreSQL's archiver, and a standby
+ * copies it from the primary's status.
+ *
+ * A promotion should leave no gap in the archive. So a new primary has PostgreSQL archive its inherited WAL:
+ * the files of earlier timelines that its predecessors may not have archived. `decideArchive` chooses those
+ * steps. The range advances only when no inherited file is pending. A former primary archives the files that
+ * it still has and that the new primary had already removed (`decideUnarchived`).
  */
 
 import type { TimelineId } from "../../base/ids.ts";
@@ -38,9 +44,9 @@ import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
 
 export interface ArchiveLoopOptions extends OfferAgainOptions {
   readonly supervisor: SupervisorPort;
-  /** Null: nothing is archived. */
+  /** Queries the state of PostgreSQL's archiver. Resolves to null if archiving is off. */
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
-  /** Null: the host's file names none. */
+  /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
   readonly checkedStore: CheckedWalStore;
 }
@@ -54,45 +60,83 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   readonly needsPostgres = true;
   readonly retryMs = TURN_MS;
   readonly reports = () => ({ archive: this.status });
-  /** A loop of its own. */
+  /**
+   * Checks that the archive returns the WAL that the backups need. The check runs as a separate side loop.
+   */
   readonly check = new ArchiveCheck({
     ...this.options,
     segmentBytes: () => this.#segmentBytes,
     tablespaceMark: () => this.#tablespaceMark,
   });
   #foreign = this.#watchForeign();
-  /** The identifier of the data whose archive all below is about. Null: no server was seen yet. */
+  /**
+   * The system identifier of the data whose archive the following fields describe. Null until a server has
+   * been seen.
+   */
   #system: string | null = null;
-  /** Null: nothing is archived. */
+  /** The size of a WAL segment. Null if archiving is off. */
   #segmentBytes: number | null = null;
+  /** A fingerprint that changes when a tablespace is created or dropped. */
   #tablespaceMark = "";
-  /** `archive_command`. Empty: there is none. */
+  /** The current `archive_command`, or the empty string if there is no command. */
   #command = "";
-  /** Undefined: nothing is known yet. */
+  /**
+   * The archive has this WAL file and all earlier ones. Null if no file is known to be archived, and
+   * undefined until anything is known about the archive.
+   */
   #lastWal: string | null | undefined;
-  /** As in `ArchiveStatus`. */
+  /**
+   * The WAL file from which on the archive has no gap, as in `ArchiveStatus`. Null if no such file is known.
+   */
   #fromWal: string | null = null;
+  /**
+   * All transactions that had committed by this time are in the archive (epoch seconds). Null if the time is
+   * unknown.
+   */
   #completeAt: number | null = null;
-  /** As primary: the first file of the present timeline that the archive was seen to take. It takes them in their order. */
+  /**
+   * On a primary, the first segment of the current timeline that this loop has seen archived. PostgreSQL
+   * archives segments in order.
+   */
   #firstTaken: string | null = null;
-  /** An inherited segment cannot be archived, so the archive is whole only from the present timeline on. */
+  /**
+   * True if an inherited segment cannot be archived, so that the archive is complete only from the current
+   * timeline on.
+   */
   #hasNewGap = false;
+  /**
+   * The JSON of the archive range that was last reported to the supervisor. Null if nothing has been
+   * reported.
+   */
   #told: string | null = null;
+  /** The attempts to archive each inherited file, by file name. */
   #trials = new Map<string, ArchiveTrial>();
   #status: ArchiveStatus | null = null;
-  /** Of the timeline that begins with this number everything before it is in the archive. */
+  /**
+   * The timeline for which all inherited WAL is known to be in the archive. Null while inherited files are
+   * pending.
+   */
   #settledTimeline: TimelineId | null = null;
-  /** There may be WAL that this member had not archived as a primary. */
+  /** True if this member may still have WAL that it did not archive while it was the primary. */
   #hasUnarchived = true;
   #gaps = this.#watchGaps();
   #triedAtMs = new Map<string, number>();
-  /** The archive has another file under the name of one of these: the gap stays. */
+  /**
+   * True if the archive has different contents under the name of one of this member's unarchived files. The
+   * gap in the archive then stays.
+   */
   #hasConflict = false;
-  /** As in `ArchiveStatus`. */
+  /**
+   * The gap in the archive that this member has filled as a former primary, as in `ArchiveStatus`. Null if it
+   * has filled no gap.
+   */
   #filled: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
   #kind: string | null = null;
 
-  /** Null: there is no archive, or nothing is known yet. */
+  /**
+   * The archive's part of the member's status. Null if archiving is off, or nothing is known about the
+   * archive yet.
+   */
   get status(): ArchiveStatus | null {
     if (this.#isLeft(this.#system)) return null;
     const check = this.check.status;
@@ -107,7 +151,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     if (this.#isLeft(postgres.systemIdentifier)) return TURN_MS;
     if (postgres.systemIdentifier !== (this.#system ?? postgres.systemIdentifier)) this.#beginAnew();
     this.#system = postgres.systemIdentifier;
-    // Only a start as another than before leaves some behind.
+    // Only a change between primary and standby can leave unarchived WAL behind.
     this.#hasUnarchived ||= postgres.kind !== this.#kind;
     this.#kind = postgres.kind;
     const archiver = await this.options.archiver(DEADLINE_MS);
@@ -121,16 +165,20 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       await this.#tell(null);
     } else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
     else await this.#lookAsStandby(archiver);
-    // Only a start changes `archive_mode`.
+    // `archive_mode` changes only when PostgreSQL starts, so without archiving the loop sleeps until the
+    // server changes.
     return archiver === null ? { until: isOtherServer } : TURN_MS;
   }
 
-  /** An upgrade or its rollback has replaced that data. */
+  /** Checks whether a major upgrade or its rollback has replaced the data with this system identifier. */
   #isLeft(system: string | null): boolean {
     return system !== null && this.options.consensus.state.formerSystems?.includes(system) === true;
   }
 
-  /** What members say of the archive of the present data. One that is silent may have spoken of another major's last. */
+  /**
+   * Returns the members' statuses that are about the archive of the current data. The last status of an
+   * unresponsive member may still describe the archive of another major version.
+   */
   #reports(): readonly MemberStatus[] {
     const { state, observations } = this.options.consensus;
     const isPresent = ({ postgres }: MemberStatus) =>
@@ -147,7 +195,10 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     });
   }
 
-  /** What the archive has of a primary's file. A copy that was cut short makes most commands refuse the file, so it is replaced if that works. */
+  /**
+   * Compares a WAL file of the primary with the archive's copy. Most archive commands refuse a file while the
+   * archive has a truncated copy of it, so this method tries to replace a truncated copy.
+   */
   async #compare(wal: string, restoreCommand: string): Promise<ArchiveAnswer> {
     const { archived, isCutShort } = await this.#ask({ kind: "ask-archive", wal, restoreCommand });
     const [archiveCommand, lineage] = [this.#command, this.options.consensus.state.reign?.lineage];
@@ -170,7 +221,11 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     });
   }
 
-  /** @returns the history files of the numbers that this timeline's history has skipped. */
+  /**
+   * Has a placeholder history file archived for each timeline number that this timeline's history has
+   * skipped.
+   * @returns the names of the history files of the skipped numbers.
+   */
   async #closeGaps(archiver: ArchiverReport, timeline: TimelineId): Promise<readonly string[]> {
     const lineage = this.options.consensus.state.reign?.lineage;
     const restoreCommand = this.#restoreCommand();
@@ -181,7 +236,10 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     return skipped;
   }
 
-  /** Another major has its own archive, in which the same names mean other files. */
+  /**
+   * Forgets everything about the previous data's archive. Each major version has a separate archive, in which
+   * the same names mean different files.
+   */
   #beginAnew(): void {
     this.#forget();
     this.#foreign = this.#watchForeign();
@@ -215,7 +273,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       this.#lastWal = archive.lastWal;
       this.#fromWal = archive.fromWal ?? null;
     }
-    // No primary here tells of the archive. The supervisor must know that there is one, to keep the source's last WAL for it at a promotion.
+    // A standby cluster has no primary that reports on the archive. The supervisor must still know that an
+    // archive exists, so that at a promotion it retains the source's last WAL for archiving.
     if (consensus.state.following != null && this.#lastWal === undefined) this.#lastWal = await this.#noted();
     if (this.#lastWal === undefined) return;
     const isFilled = before !== null && laterWal(before, this.#fromWal) !== this.#fromWal;
@@ -228,7 +287,10 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     this.#status = { lastWal: this.#lastWal, fromWal: this.#fromWal, ...this.#filled };
   }
 
-  /** What this member had not archived when it was primary, and the present primary had removed. */
+  /**
+   * Handles the WAL that this member did not archive while it was the primary. Files that the current primary
+   * had already removed are archived from this host, and files that are not needed are dropped.
+   */
   async #settleUnarchived(archive: ArchiveStatus, { command }: ArchiverReport): Promise<void> {
     const { consensus, clock, log } = this.options;
     const { lineage = null } = consensus.state.reign ?? {};
@@ -243,7 +305,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     for (const { wal, what, why } of decideUnarchived(view)) {
       log.info("archive.unarchived", { wal, what, why });
       if (what === "archive") {
-        // Nothing may be overwritten, and without this command nobody can ask the archive.
+        // Nothing in the archive may be overwritten, and without `restore_command` the archive cannot be
+        // checked first.
         if (restoreCommand === null || command === null || command === "") return;
         this.#triedAtMs.set(wal, view.nowMs);
         const { archived } = await this.#ask({
@@ -261,7 +324,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     }
   }
 
-  /** A former primary has filled a gap: the archive has all WAL from an earlier file on. */
+  /** Moves `fromWal` back if a former primary reports that it has filled the gap before that file. */
   async #noteFilled(): Promise<void> {
     const before = this.#fromWal;
     if (before === null) return;
@@ -282,7 +345,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     const files = listed.filter(({ wal }) => !skipped.includes(wal));
     this.#fromWal = laterWal(this.#fromWal, fromWal);
     this.#settledTimeline = files.length === 0 ? timeline : null;
-    // Until it has all of theirs, the archive has a gap before whatever it took last.
+    // Until all inherited files are archived, the archive has a gap before the segment that it accepted last.
     const taken = SEGMENT.test(archiver.lastWal ?? "") ? archiver.lastWal : null;
     if (taken !== null && timelineOfWal(taken) === timeline) this.#firstTaken ??= taken;
     const isNewer = taken !== null && taken > (this.#lastWal ?? "");
@@ -291,7 +354,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       if (this.#fromWal === null || this.#hasNewGap) this.#fromWal = this.#firstTaken ?? taken;
       this.#hasNewGap = false;
     }
-    // Also of a file that the others have named to a member that has just started.
+    // `completeAt` is also set if this member has just started, and has learned `lastWal` from the other
+    // members.
     if (taken !== null && taken === this.#lastWal)
       this.#completeAt = archiver.lastWrittenAt ?? this.#completeAt;
     await this.#noteFilled();
@@ -311,19 +375,28 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     await this.#settleUnarchived(this.#status, archiver);
   }
 
-  /** What the supervisor knows, which may be from when this site wrote. Undefined: it is too old to say. */
+  /**
+   * Returns the `lastWal` that the supervisor has stored, which may date from when this site accepted writes.
+   * Returns undefined if the supervisor's release is too old to report that field.
+   */
   async #noted(): Promise<string | null | undefined> {
     if (this.#told === JSON.stringify(null)) return null;
     return (await this.#ask({ kind: "list-inherited-wal" })).inheritedWal.lastWal;
   }
 
-  /** Of a primary whose member has just started. */
+  /**
+   * Returns the newest `lastWal` in the members' statuses. A primary whose member has just started has no
+   * value of its own.
+   */
   #knownByOthers(): string | null {
     const known = this.#reports().map(({ archive }) => archive?.lastWal ?? "");
     return known.sort().at(-1) || null;
   }
 
-  /** @returns the files of which the archive has others. */
+  /**
+   * Runs the steps that `decideArchive` chooses for the inherited files.
+   * @returns the first few files for which the archive has different contents under the same name.
+   */
   async #settle(files: readonly InheritedFile[], archiver: ArchiverReport): Promise<readonly string[]> {
     const { clock, log } = this.options;
     const isListed = new Set(files.map(({ wal }) => wal));
@@ -371,4 +444,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
 }
 
 const SEGMENT = /^[0-9A-F]{24}$/;
+/**
+ * The archive status that the supervisor gives a file for each step: `offered` creates the `.ready` file,
+ * `archived` creates the `.done` file, and `kept` leaves the WAL file with neither.
+ */
 const MARKS = { offer: "offered", "put-aside": "kept", "count-as-archived": "archived" } as const;

@@ -5,7 +5,10 @@ import { writeWhole } from "../../disk/durable-file.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import type { CheckedWalStore } from "./archive-check.ts";
 
-/** What was checked of the archive, in the member's directory. It is not synced: without it files are only fetched once more. */
+/**
+ * Stores the record of which archived WAL has been verified, in a file in the member's directory. The file is
+ * not synced, because losing it only means that some WAL files are fetched again.
+ */
 export function checkedWalFile(dataDirectory: string, log: Log): CheckedWalStore {
   const file = join(dataDirectory, "checked-wal.json");
   return {

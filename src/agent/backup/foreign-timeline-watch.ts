@@ -1,4 +1,8 @@
-/** Asks the archive what `decision/backup/foreign-timeline.ts` wants to know, beside the primary's other work: the archive may hang. */
+/**
+ * Detects WAL that another server has archived under timeline numbers that this cluster uses or will use.
+ * `decision/backup/foreign-timeline.ts` chooses the file to look up. The lookup runs in the background,
+ * because the archive may hang.
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -7,7 +11,9 @@ import { type ArchiveAnswer, type ArchiverReport, timelineOfWal } from "../../cl
 import { type AskedFile, fileToAsk } from "../../decision/backup/foreign-timeline.ts";
 
 export interface ForeignTimelineOptions {
+  /** Fetches a WAL file from the archive, and compares it with the local file. */
   readonly ask: (wal: string, restoreCommand: string) => Promise<ArchiveAnswer>;
+  /** Creates the `.done` file of a WAL file, so that PostgreSQL's archiver skips it. */
   readonly countAsArchived: (wal: string) => Promise<unknown>;
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: Log;
@@ -22,7 +28,11 @@ export class ForeignTimelineWatch {
     this.#options = options;
   }
 
-  /** @returns `foreignFrom` of `ArchiveStatus`, by the last answer. Null: none is known. */
+  /**
+   * Starts a lookup in the archive if one is due, and does not wait for it.
+   * @returns the `foreignFrom` of `ArchiveStatus`, according to the last answer. Null if no file of another
+   * server is known.
+   */
   look(
     timeline: TimelineId,
     archiver: Pick<ArchiverReport, "failedWal" | "waiting">,
@@ -33,7 +43,8 @@ export class ForeignTimelineWatch {
     const wal = this.#isAsking ? null : fileToAsk(timeline, archiver, asked, this.#options.clock.nowMs());
     if (wal !== null) void this.#ask(wal, timeline, restoreCommand);
     if (asked?.answer !== "other") return null;
-    // Once the archive has taken the primary's own file of that name, nobody must be told to remove it.
+    // Once the archive has accepted the primary's own file of that name, no warning may advise removing the
+    // file.
     const isStillSo = timelineOfWal(asked.wal) > timeline || asked.wal === archiver.failedWal;
     return isStillSo ? asked.wal : null;
   }
@@ -43,7 +54,8 @@ export class ForeignTimelineWatch {
     this.#isAsking = true;
     try {
       const answer = await ask(wal, restoreCommand);
-      // Two servers that were promoted at the same position write the same history, and many commands refuse it all the same.
+      // Two servers that were promoted at the same LSN write identical history files, and many archive
+      // commands still refuse the second copy.
       if (answer === "same" && timelineOfWal(wal) === timeline) await countAsArchived(wal);
       const isNews = this.#asked?.wal !== wal || this.#asked.answer !== answer;
       if (answer === "other" && isNews) log.warn("archive.foreign", { wal });

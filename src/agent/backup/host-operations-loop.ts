@@ -1,4 +1,7 @@
-/** Records the progress and the end of this host's backups and restores, and passes cancellations on. It sleeps while none runs. */
+/**
+ * Records the progress and the result of this host's backups, restores and restore tests in the cluster
+ * state, and forwards cancellations to the supervisor. The loop sleeps while no such operation runs.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { toolInUse } from "../../cluster/backup/archive-setting.ts";
@@ -13,7 +16,7 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 
 export interface HostOperationsLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
-  /** Null: the host's file names none. */
+  /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
@@ -25,9 +28,14 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
   readonly name = "host-operations";
   readonly needsPostgres = true;
   readonly reports = () => ({ backupTool: this.#tool()?.kind ?? ("none" as const) });
-  /** By the id of a running operation. */
+  /**
+   * For each running operation, by id: when this member first saw the operation, and when it last proposed
+   * progress for it.
+   */
   readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
-  /** Cancelled operations that have ended, and whose work the supervisor was told to stop. */
+  /**
+   * The ids of cancelled operations that have finished, and whose work the supervisor has been asked to stop.
+   */
   readonly #stopped = new Set<string>();
 
   wakesOn(): string {
@@ -45,7 +53,10 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     );
   }
 
-  /** Also those that the leader has ended since, because this member was away: its supervisor may still be at work. */
+  /**
+   * Returns this member's cancelled operations whose work may still run. That includes operations that the
+   * leader finished while this member was unreachable, because the supervisor may still be working on them.
+   */
   #cancelled(): readonly Operation[] {
     const { consensus, selfId } = this.options;
     return consensus.state.operations.filter(
@@ -54,7 +65,10 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     );
   }
 
-  /** While the operation runs it is said at each turn: the request for the work may still be on its way. */
+  /**
+   * Asks the supervisor to stop an operation's work. While the operation runs, the cancellation is repeated
+   * in each iteration, because the request that starts the work may not have arrived yet.
+   */
   async #cancel({ id, status }: Operation): Promise<void> {
     const answer = await this.options.supervisor.request({ kind: "cancel-work", operationId: id });
     if (status !== "running") this.#stopped.add(id);

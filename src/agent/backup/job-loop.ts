@@ -1,4 +1,7 @@
-/** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule, and no run is owed. */
+/**
+ * Runs on the leader, and starts backups and restore tests (the two kinds of `Job`) when they are due. The
+ * loop sleeps while the spec has no schedule and no unscheduled run is pending.
+ */
 
 import { messageOf } from "../../base/message-of.ts";
 import { err } from "../../base/result.ts";
@@ -17,23 +20,39 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface JobLoopOptions extends OwnMember {
-  /** The same way as for a request. Changes nothing. */
+  /** Chooses the member that runs a job, in the same way as for an API request. Planning changes nothing. */
   readonly planJob: (job: Job, request: BackupChoice) => Promise<Decided<PlannedJob>>;
 }
 
+/** How soon a job that is running or has to wait is checked again. */
 const HELD_MS = 1_000;
-/** The wall clock may be set meanwhile, and gaps show only in the members' reports. */
+/**
+ * The longest sleep between two checks. The wall clock may be adjusted meanwhile, and gaps in the archive
+ * show only in the members' statuses.
+ */
 const LOOK_MS_MAX = 10_000;
-/** The check asks again after 10 s, so an archive that was away for a moment costs no backup. */
+/**
+ * How long a gap in the archive must last before it causes a backup. The archive check retries after 10 s, so
+ * a brief outage of the archive causes no backup.
+ */
 const GAP_MS = 25_000;
 const DEADLINE_MS = 5_000;
 
 export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
   readonly name = "schedule";
+  /**
+   * The WAL file at which the archive has a gap, and since when this loop has seen that gap. Null if there is
+   * no gap.
+   */
   #gap: { readonly wal: string; readonly sinceMs: number } | null = null;
-  /** By job: the last operation that this process has passed to its member. */
+  /**
+   * For each job, the id of the last operation that this process has dispatched to the member that runs it.
+   */
   readonly #passed = new Map<Job, string>();
-  /** Jobs whose members are being asked. That may take a minute, and holds up neither the other job nor the member's end. */
+  /**
+   * The jobs that are being planned or dispatched in the background. That may take a minute, and must block
+   * neither the other job nor the member's shutdown.
+   */
   readonly #busy = new Set<Job>();
 
   wakesOn(): string {
@@ -62,7 +81,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     const [{ state }, statuses] = [consensus, this.#statuses()];
     const view = { state, statuses, lastingGap: this.#lastingGap(statuses), nowWallMs: clock.wallMs() };
     const pauses = JOBS.map((job) => {
-      // The backup comes first: a rehearsal of the same time waits for it.
+      // The backup goes first: a restore test that is due at the same time waits for the backup.
       if (this.#busy.has(job) || (this.#busy.has("backup") && !this.#runs("backup"))) return HELD_MS;
       const decision = decideJob(view, job);
       if (decision.kind === "begin") this.#beside(job, () => this.#begin(job, decision.run));
@@ -86,7 +105,10 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     void this.driver.guard(work()).finally(() => this.#busy.delete(job));
   }
 
-  /** If no member can do it, that is an operation that has failed: so it has its event and its warning, and is tried again. */
+  /**
+   * Records a due run as an operation, and dispatches it. If no member can run the job, the operation is
+   * still recorded and then fails, so that there is an event, a warning and a retry.
+   */
   async #begin(job: Job, run: DueRun): Promise<void> {
     const { consensus, selfId, planJob, newId, log } = this.options;
     const planned = await planJob(job, {
@@ -106,7 +128,10 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     return operations.find(({ id, status }) => id === jobs?.[job]?.turn?.operationId && status === "running");
   }
 
-  /** A former leader may have ended between the record and the request to the member. */
+  /**
+   * Checks whether the job's operation is recorded but may never have been dispatched. A former leader may
+   * have stopped between the commit and its request to the member.
+   */
   #isUnpassed(job: Job, statuses: readonly MemberStatus[]): boolean {
     const operation = this.#runs(job);
     if (operation?.phase !== "starting" || this.#passed.get(job) === operation.id) return false;
@@ -123,11 +148,12 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
 
   async #pass(job: Job, operationId: string, planned: Decided<PlannedJob>): Promise<void> {
     this.#passed.set(job, operationId);
-    // A fault of our own ends the operation too, which would otherwise wait for a member that was never asked.
+    // An exception in this process also fails the operation, which would otherwise wait for a member that was
+    // never asked.
     const fault = (error: unknown) => err({ detail: messageOf(error) });
     const passed = planned.ok ? await planned.value.begin({ operationId }).catch(fault) : planned;
     if (passed.ok) return;
-    // If the end is not committed, the next turn asks again.
+    // If the operation's failure is not committed, the next iteration dispatches the operation again.
     this.#passed.delete(job);
     await this.#propose({
       kind: "finish-operation",

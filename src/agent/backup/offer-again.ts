@@ -1,4 +1,8 @@
-/** Has a file that the check misses archived again, by one member after the other. The decisions are in `decision/backup/decide-offer.ts`. */
+/**
+ * Re-archives a WAL file that the archive check finds missing. One member after another is asked to offer its
+ * copy to the archive, which means to run `archive_command` on it. The decisions are in
+ * `decision/backup/decide-offer.ts`.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import { OFFER_WAL } from "../../cluster/backup/calls.ts";
 import type { RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
@@ -20,7 +24,10 @@ export class OfferAgain {
     this.#options = options;
   }
 
-  /** As in `RestoreVerdict`. */
+  /**
+   * Returns the `refused` field of a `RestoreVerdict`: the member whose copy of this file the archive did not
+   * accept in the last round, and why. Returns an empty object if there was no such refusal.
+   */
   refusalOf(wal: string): Pick<NonNullable<RestoreVerdict["missing"]>, "refused"> {
     if (this.#last?.wal !== wal || this.#last.memberId === null) return {};
     const { result, memberId } = this.#last;
@@ -28,7 +35,11 @@ export class OfferAgain {
     return { refused: { member: memberName(this.#options.consensus.state, memberId), result } };
   }
 
-  /** Begins a round if one is due. It takes as long as the archive hangs. @returns whether the archive has the file now. */
+  /**
+   * Starts a round of offers if one is due. The call blocks for as long as the archive hangs.
+   * @param holders the members that may have the complete file.
+   * @returns whether the archive has the file afterwards.
+   */
   async offer(
     { wal, why }: MissedFile,
     holders: readonly MemberId[],
@@ -42,7 +53,7 @@ export class OfferAgain {
     try {
       for (const memberId of holders) {
         const answer = await ask(memberId, OFFER_WAL, { ...request, wal });
-        // A member or a supervisor before 0.5.0 does not know the call.
+        // A member or a supervisor of a release before 0.5.0 does not support the call.
         if (!answer.ok) log.info("archive.offer-failed", { wal, memberId, error: answer.error });
         else if (saysMore(answer.value, best.result)) best = { result: answer.value, memberId };
         if (best.result === "same" || best.result === "other") break;

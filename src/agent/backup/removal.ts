@@ -1,6 +1,7 @@
 /**
- * One removal. It is in the log before any file goes, and its end records what is gone by a new list. Backups go first, so that none is
- * ever listed without its WAL.
+ * One removal of expired backups and WAL. The removal is committed to the Raft log before any file is
+ * deleted. The entry that finishes it records what is gone, according to a fresh listing of the storage.
+ * Backups are deleted before WAL, so that no backup is ever listed without its WAL.
  */
 
 import { positionInName } from "../../base/wal-names.ts";
@@ -16,6 +17,7 @@ export function namesThatGo({ backups }: Survey): readonly string[] {
   return backups.flatMap(({ name, stays }) => (stays === null ? [name] : []));
 }
 
+/** Checks whether the survey found something to delete, and no obstacle to deleting it. */
 export function hasWork(survey: Survey): boolean {
   const { obstacle, withOldWal, stores } = survey;
   const hasLeftovers = stores.some((each) => each.hasLeftovers);
@@ -31,13 +33,20 @@ export class Removal {
     this.#options = options;
   }
 
-  /** For a removal that an operator has asked for. @throws {Error} if the log does not take it. */
+  /**
+   * Ends the grace period that follows a shortened retention. This is for a removal that an operator has
+   * requested.
+   * @throws {Error} if the change is not committed.
+   */
   async endGrace(): Promise<void> {
     if (this.#options.consensus.state.retentionShortenedAtMs === undefined) return;
     if (!(await this.#commit({ kind: "end-retention-grace" }))) throw new Error("the Raft commit failed");
   }
 
-  /** It may leave the removal open in the log, for `end`. */
+  /**
+   * Runs the removal that the survey calls for. The removal may remain open in the cluster state, for a later
+   * iteration to finish.
+   */
   async run(planned: Survey): Promise<void> {
     const { generation, reign } = planned.state;
     const [expiryId, names] = [this.#options.newId(), namesThatGo(planned)];
@@ -48,7 +57,8 @@ export class Removal {
     };
     if (!(await this.#commit({ kind: "begin-expiry", expiryId, ...what, generation, epoch: reign.epoch })))
       return;
-    // No restore or clone takes these backups from now on. One that has begun meanwhile shows in this survey.
+    // From this commit on, no restore or clone picks these backups. A restore or clone that started before
+    // the commit shows in this second survey.
     let survey = await surveyStorage(this.#options);
     const going = namesThatGo(survey).filter((name) => names.includes(name));
     const isListed = ({ backups }: Store) => backups.some(({ name }) => going.includes(name));
@@ -66,11 +76,15 @@ export class Removal {
         if (result?.hasOldWal === false) walBefore = cut.before;
         else this.#failQuietly(store, `WAL older than ${cut.before} still exists after its removal`);
       }
-    // A step that goes on has its end recorded by a later turn.
+    // If a step was postponed or is still running, a later iteration records the end of the removal.
     if (!this.#isPutOff) await this.end(survey, walBefore);
   }
 
-  /** Ends the removal that is open in the log, whoever began it, once all hosts can say what is left. */
+  /**
+   * Finishes the removal that is open in the cluster state, whichever leader started it. Nothing happens
+   * until all hosts have listed what remains, and none is still deleting.
+   * @param seenGone the file before which this process has seen the WAL removed.
+   */
   async end(
     { isStill, backups, cut, withOldWal, doubts }: Survey,
     seenGone: string | null = null,
@@ -92,7 +106,10 @@ export class Removal {
     return taken.ok ? taken.value : null;
   }
 
-  /** For a step that has had no effect, although nothing says why. */
+  /**
+   * Records a failure for a step that had no effect, unless an earlier failure or a postponed step already
+   * explains that.
+   */
   #failQuietly(store: Store, why: string): void {
     if (this.failures.length === 0 && !this.#isPutOff) this.#fail(store, why);
   }
@@ -104,7 +121,11 @@ export class Removal {
     });
   }
 
-  /** False: the state has changed meanwhile, or this member leads no more. The next turn looks again. */
+  /**
+   * Proposes a change.
+   * @returns false if the cluster state has changed meanwhile, or this member has lost the leadership. The
+   * next iteration then surveys the storage again.
+   */
   async #commit(change: Change): Promise<boolean> {
     const result = await propose(this.#options, change, PROPOSE_MS, "leader");
     return result.kind === "applied" && result.outcome.ok;

@@ -1,4 +1,7 @@
-/** A member's part in a removal: it passes the leader's questions on to its supervisor. */
+/**
+ * A member's part in removing expired backups and WAL: the member forwards the leader's requests to its
+ * supervisor.
+ */
 
 import { toolInUse } from "../../cluster/backup/archive-setting.ts";
 import type { BackupTool, HostTool } from "../../cluster/backup/backup-tool.ts";
@@ -9,16 +12,22 @@ import type { OwnMember } from "../own-member.ts";
 
 export interface RetentionHostOptions extends OwnMember {
   readonly supervisor: Askable;
-  /** Null: the host's file names none. */
+  /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
 const BARRIER_MS = 5_000;
 
-/** Its methods throw an error that says why there is no answer. */
+/**
+ * Answers the leader's calls about this host's backup storage. A method that cannot answer throws an error
+ * with the reason.
+ */
 export class RetentionHost {
   readonly #options: RetentionHostOptions;
   readonly #startedAtMs: number;
+  /**
+   * The wall clock without its forward jumps. A jump is accepted only after one recovery window has passed.
+   */
   #steady: SteadyClock;
 
   constructor(options: RetentionHostOptions) {
@@ -31,14 +40,19 @@ export class RetentionHost {
     const { consensus, supervisor, clock } = this.#options;
     const tool = this.#tool();
     const { storage } = await ask(supervisor, { kind: "describe-storage", tool, ...this.#system() });
-    // Without a window no jump is waited out, nor is the time of any use.
+    // Without a recovery window, a forward jump of the clock is never accepted. The retention does not need
+    // the time in that case.
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
     const nowMs = clock.nowMs();
     this.#steady = afterReading(this.#steady, nowMs, clock.wallMs(), windowMs);
     return { ...storage, steadyMs: nowMs + this.#steady.offsetMs, watchedMs: nowMs - this.#startedAtMs };
   }
 
-  /** @param expiryId of the removal in the log. A step that arrives after its end is not taken. */
+  /**
+   * Has the supervisor run one step of a removal.
+   * @param expiryId the id of the removal in the cluster state. A deleting step that arrives after that
+   * removal has finished is not run.
+   */
   async take(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
     const { consensus, supervisor } = this.#options;
     const tool = this.#tool();

@@ -1,4 +1,8 @@
-/** The leader removes what the retention lets go, for all hosts. Without a retention, and on the other members, it takes no turn. */
+/**
+ * Runs on the leader, and removes the backups and WAL that have expired under the retention policy, for all
+ * hosts. The loop sleeps on the other members, and while there is neither a retention policy nor an open
+ * removal.
+ */
 
 import { messageOf } from "../../base/message-of.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
@@ -11,29 +15,43 @@ import { hasWork, Removal } from "./removal.ts";
 import { type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
 const SOON_MS = 1_000;
-/** Each turn lists the backups on every host, and a storage may charge for that. */
+/**
+ * The longest interval between iterations. It is long because each iteration lists the backups on every host,
+ * and a storage provider may charge for that.
+ */
 const LATE_MS = 900_000;
-/** Restores and checks of a large database take hours. */
+/**
+ * How long a removal may be blocked before that becomes a warning. Restores and checks of a large database
+ * take hours.
+ */
 const HELD_MS_TOLD = 6 * 3_600_000;
-/** A request waits so long for its removal, which then goes on. */
+/** How long a request waits for its removal. After that time the removal continues in the background. */
 const ANSWER_MS = 20_000;
 
 export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   readonly name = "retention";
   readonly retryMs = LATE_MS;
-  /** A removal that runs is left to the supervisors, and to the next leader. */
+  /** When the member stops, a running removal is left to the supervisors and to the next leader. */
   readonly atStop = "leave";
   readonly reports = () => ({ retention: this.status });
   #isStopped = false;
   #round: Promise<Pause> | null = null;
   #failures: readonly Hindrance[] = [];
+  /** The problems of hosts on which the WAL archive was not found. */
   #doubts: readonly Hindrance[] = [];
-  /** By the monotonic clock: since when each backup or WAL file is held, and when there was news last. */
+  /**
+   * For each backup or WAL file whose removal is blocked, the time on the monotonic clock since which it has
+   * been blocked.
+   */
   #heldSince = new Map<string, number>();
+  /**
+   * The last result of `wakesOn`, and when it changed on the monotonic clock. The backoff is measured from
+   * that time.
+   */
   #news = { text: "", atMs: 0 };
   #status: readonly RetentionTrouble[] = [];
 
-  /** Null: nothing is wrong, or another member leads. */
+  /** The retention's current problems. Null if there are no problems, or another member is the leader. */
   get status(): readonly RetentionTrouble[] | null {
     return this.#status.length > 0 && this.#isActive() ? this.#status : null;
   }
@@ -42,14 +60,20 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     this.#isStopped = true;
   }
 
-  /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
+  /**
+   * Reports which backups and WAL are retained and which expire. Unless `isDryRun` is set, a removal runs
+   * first.
+   * @param tried a retention policy that replaces the spec's policy in the report.
+   * @throws {Error} if this member is not the leader, or there is no retention policy.
+   */
   async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
     const { consensus, clock } = this.options;
     if (!this.#isActive(tried)) throw new Error("not the Raft leader, or no retention policy is set");
     if (!isDryRun) {
       await new Removal(this.options).endGrace();
       const answered = new AbortController();
-      // A round that runs already may have looked before what the caller has done.
+      // A round that is already running may have surveyed the storage before the caller's change, so a new
+      // round follows it.
       const fresh = Promise.resolve(this.#round).then(() => this.#once());
       await Promise.race([fresh, clock.sleep(ANSWER_MS, answered.signal)]);
       answered.abort();
@@ -79,7 +103,10 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     return hasTask && leads(this.options) && !this.#isStopped;
   }
 
-  /** Changes with the settings, with the primary, with a confirmation, and at the end of each operation. */
+  /**
+   * The result changes with the spec, with the primary's timeline, with a confirmation, and whenever an
+   * operation starts or finishes.
+   */
   wakesOn(): string {
     if (!this.#isActive()) return "";
     const { generation, reign, operations, unconfirmed } = this.options.consensus.state;
@@ -122,12 +149,13 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     const nowMs = clock.nowMs();
     const isUnsettled =
       hasWork(survey) || survey.obstacle !== null || survey.holds.length + survey.doubts.length > 0;
-    // Most obstacles end within seconds, and those that do not are looked at more and more seldom.
+    // Most obstacles disappear within seconds. The longer an obstacle lasts, the less often it is checked.
     const retryMs = isUnsettled ? (nowMs - this.#news.atMs) / 4 : LATE_MS;
     const dueMs = (survey.dueAtMs ?? Number.POSITIVE_INFINITY) - clock.wallMs();
-    // The window's move is news, too.
+    // A backup that leaves the recovery window also restarts the backoff.
     if (dueMs <= Math.min(retryMs, LATE_MS)) this.#news = { text, atMs: nowMs + Math.max(0, dueMs) };
-    // What an open removal has left, or has just been ended, is looked at soon.
+    // Survey again soon if this iteration has just finished an open removal, or has left its own removal
+    // open.
     if (isOpen ? survey.isStill : consensus.state.expiry?.backups != null) return SOON_MS;
     return Math.max(SOON_MS, Math.min(retryMs, dueMs, LATE_MS));
   }
@@ -140,7 +168,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     );
     const told = (code: RetentionTrouble["code"], [first]: readonly Hindrance[]) =>
       first === undefined ? [] : [{ code, why: first.why, remedy: first.remedy }];
-    // While an obstacle keeps it from looking at the archive, what was found last stands.
+    // While an obstacle prevents checking the archive, the previous findings remain valid.
     if (survey.obstacle === null || survey.doubts.length > 0) this.#doubts = survey.doubts;
     this.#status = [
       ...told("expiry-failed", [...this.#failures, ...this.#doubts]),

@@ -1,6 +1,7 @@
 /**
- * Sees to it that pgBackRest's stanza exists for the cluster's present data. Each member looks once, and again when the stanza, the data or
- * its role changes, or while something is wrong. The decisions are `decideStanza`'s.
+ * Ensures that pgBackRest's stanza exists for the cluster's current data. Each member checks once, and again
+ * when the stanza, the data or the member's role changes, or for as long as there is a problem.
+ * `decideStanza` makes the decisions.
  */
 import { messageOf } from "../../base/message-of.ts";
 import { shortened } from "../../base/shortened.ts";
@@ -20,26 +21,39 @@ import type { Pause } from "../wakeable-loop.ts";
 
 export interface StanzaLoopOptions extends OwnMember {
   readonly supervisor: Askable;
-  /** Null: the host's file names none. */
+  /** The backup tool in the host's configuration file. Null if the file names no tool. */
   readonly backupTool: HostTool | null;
 }
 
+/** The inputs of a stanza check. A change in any of them causes a new check. */
 interface Task {
   readonly tool: PgBackRest;
+  /** The system identifier of the cluster's current data. */
   readonly system: string;
+  /**
+   * True on the primary or the standby leader, which creates and upgrades the stanza. The other members only
+   * check it.
+   */
   readonly isInCharge: boolean;
-  /** A stanza that was seen during an upgrade of guacamole is noted at its end, or a later look would take it for one that never existed. */
+  /**
+   * True if the feature level lets the cluster state record stanzas. A stanza that was seen during an upgrade
+   * of guacamole must be recorded when the upgrade finishes. Otherwise a later check could mistake a missing
+   * stanza for one that never existed.
+   */
   readonly isRemembered: boolean;
 }
 
 const DEADLINE_MS = 5_000;
-/** A look costs a process, and requests to a storage that may charge for each. */
+/**
+ * The bounds of the backoff. Each check starts a process, and sends requests to a storage that may charge for
+ * each request.
+ */
 const [FIRST_RETRY_MS, RETRY_MS_MAX] = [1_000, 30_000];
 
 export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop {
   readonly name = "stanza";
   readonly atStop = "leave";
-  /** `key` is that of the task which it is about. */
+  /** The result of the last check. `key` is the JSON of the task that was checked. */
   #last: { readonly key: string; readonly status: StanzaStatus | null } | null = null;
   #retryMs = 0;
 
@@ -52,7 +66,10 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     };
   }
 
-  /** A member that waits looks again when the one in charge has noted the stanza. */
+  /**
+   * A waiting member checks again when the member that manages the stanza has recorded it in the cluster
+   * state.
+   */
   wakesOn(): string {
     const task = this.#task();
     const { state } = this.options.consensus;
@@ -66,7 +83,8 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     const before = this.#last?.key === key ? this.#last.status : null;
     if (task === null || before?.state === "ready") return rest;
     const found = await this.#settle(task).catch(failure);
-    // `status` says of an older supervisor how it is replaced. Nothing is known of the stanza meanwhile.
+    // The supervisor is too old for the request, so nothing is known about the stanza. `guacamole status`
+    // explains how to replace an older supervisor.
     if (found === null) {
       this.#last = { key, status: null };
       return RETRY_MS_MAX;
@@ -79,7 +97,9 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     return status.state === "ready" ? rest : this.#retryMs;
   }
 
-  /** Null: no stanza is needed, or no server runs here with the cluster's present data. */
+  /**
+   * Returns null if no stanza is needed, or if no server with the cluster's current data runs on this host.
+   */
   #task(): Task | null {
     const { consensus, selfId, backupTool, status } = this.options;
     const { state } = consensus;
@@ -95,7 +115,7 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     const { supervisor, consensus, log } = this.options;
     const { tool, system, isInCharge } = task;
     const { repositories } = await ask(supervisor, { kind: "describe-stanza", tool });
-    // A state that lags may not know yet that the stanza has existed.
+    // A lagging copy of the cluster state may not show yet that the stanza once existed.
     const mayWrite = isInCharge && repositories.some((each) => each.system !== system);
     if (mayWrite && (await consensus.barrier(DEADLINE_MS)).kind !== "reached") return { state: "pending" };
     if (JSON.stringify(this.#task()) !== JSON.stringify(task)) return { state: "pending" };
@@ -126,7 +146,7 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
   }
 }
 
-/** Null: the supervisor does not know the question. */
+/** Turns an error into the stanza's status. Returns null if the supervisor does not support the request. */
 function failure(error: unknown): Omit<StanzaStatus, "name"> | null {
   if (error instanceof RequestRefused && error.code === "unsupported") return null;
   return { state: "unusable", reason: "failed", problem: shortened(maskedText(messageOf(error))) };

@@ -1,4 +1,7 @@
-/** Asks every host for its backups and its work, and decides what goes. It changes nothing. */
+/**
+ * Asks every host for its backups and its running work, and decides which backups and WAL have expired. A
+ * survey changes nothing.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { askingAgain } from "../../cluster/backup/ask-again.ts";
@@ -12,32 +15,39 @@ import type { OwnMember } from "../own-member.ts";
 
 export interface SurveyOptions extends OwnMember {
   readonly ask: Ask;
-  /** A request waits for the result, so a slow storage is not asked again. */
+  /** Set if an API request waits for the result. A storage that times out is then not asked again. */
   readonly isAwaited?: true;
 }
 
+/** The backup storage of one host, with the id and the name of its member. */
 export interface Store extends BackupStore {
   readonly id: MemberId;
   readonly member: string;
 }
 
 export interface Survey extends RetentionDecision {
-  /** As it was before the hosts were asked. */
+  /** The cluster state as it was before the hosts were asked. */
   readonly state: ClusterState;
   readonly stores: readonly Store[];
-  /** Every host has answered. */
+  /** True if every host has answered. */
   readonly isComplete: boolean;
-  /** And none is removing anything. */
+  /** True if every host has answered, and no host is deleting anything. */
   readonly isStill: boolean;
-  /** Those with WAL from before the cut. */
+  /** The stores that have WAL from before `cut`, the point from which the archive is retained. */
   readonly withOldWal: readonly Store[];
-  /** Of hosts whose `wal-dir` or repository may be the wrong one. */
+  /**
+   * The problems of hosts on which the WAL archive was not found. Their `wal-dir` or repository may be the
+   * wrong one.
+   */
   readonly doubts: readonly Hindrance[];
 }
 
-/** Stands in for a retention that was taken away while a removal ran. */
+/** The policy that applies if the retention was removed from the spec while a removal was running. */
 const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
-/** About two minutes, in which the supervisor has given up a storage that stands still. */
+/**
+ * How often a call that times out is made in total. That takes about two minutes, by which time the
+ * supervisor has given up on a storage that makes no progress.
+ */
 const CALLS_MAX = 8;
 
 export async function surveyStorage(
@@ -50,7 +60,8 @@ export async function surveyStorage(
   const own = status();
   const statuses = [...(own === null ? [] : [own]), ...[...observations.values()].map((each) => each.status)];
   const isPrimary = (id: MemberId) => Number(id === state.reign?.primaryId);
-  // pgBackRest makes its backups on the primary's host, and its locks hold only within one host.
+  // The primary is listed first, because pgBackRest takes its backups on the primary's host, and its locks
+  // work only within one host.
   const members = state.members
     .filter(({ kind }) => kind === "data")
     .sort((a, b) => isPrimary(b.id) - isPrimary(a.id));
@@ -92,7 +103,7 @@ export async function surveyStorage(
     ),
   );
   const doubts = looks.flatMap(({ store, look }) => (look.ok ? [] : [doubtOf(store, look.error)]));
-  // If no host finds the archive, the WAL that was checked may be gone.
+  // If no host finds the archive, the WAL that was verified earlier may be gone.
   const isLost = doubts.length > 0 && doubts.length === looks.length;
   return {
     ...(isLost ? decideRetention(view, doubts[0]) : decision),
@@ -105,7 +116,7 @@ export async function surveyStorage(
   };
 }
 
-/** Of the hosts that list the same backups of pgBackRest, the first. */
+/** Of several hosts that list the same pgBackRest backups, keeps only the first. */
 function withoutSharedRepositories(stores: readonly Store[]): readonly Store[] {
   const isShared = (one: Store, other: Store) =>
     one.tool === "pgbackrest" && one.backups.some(({ name }) => name === other.backups[0]?.name);

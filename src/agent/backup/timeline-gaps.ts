@@ -1,6 +1,7 @@
 /**
- * A recovery to the `latest` timeline counts up through the history files, and ends without an error before the first number that the
- * archive lacks. So the primary archives a file for each number that its history has skipped (`postgres/backup/taken-timelines.ts`).
+ * A recovery to the `latest` timeline counts upward through the history files, and stops without an error
+ * before the first number that the archive lacks. So the primary archives a placeholder history file for each
+ * timeline number that its history has skipped (`postgres/backup/taken-timelines.ts`).
  */
 import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
@@ -11,6 +12,10 @@ import type { Lineage } from "../../cluster/state.ts";
 
 export interface TimelineGapsOptions {
   readonly isInArchive: (wal: string, restoreCommand: string) => Promise<boolean>;
+  /**
+   * Sets a file's archive status: `offered` creates the `.ready` file, and `archived` creates the `.done`
+   * file.
+   */
   readonly mark: (wal: string, as: "offered" | "archived") => Promise<unknown>;
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: Pick<Log, "info" | "warn">;
@@ -19,10 +24,17 @@ export interface TimelineGapsOptions {
 type Archiver = Pick<ArchiverReport, "failedWal" | "failedCount">;
 
 const AGAIN_MS = 2_000;
-/** Each refusal holds up the archiver for a moment. */
+/**
+ * The wait after the archive has refused a placeholder. It is long because each refusal briefly blocks
+ * PostgreSQL's archiver.
+ */
 const AFTER_REFUSAL_MS = 60_000;
 
-/** The history files of the skipped numbers. @param fromWal where the archive begins: no recovery passes a number before it. */
+/**
+ * Returns the names of the history files of the timeline numbers that this history has skipped.
+ * @param fromWal the first file of the archive. Earlier numbers are left out, because no recovery passes
+ * through them.
+ */
 export function skippedHistories(
   { timeline, ancestors }: Lineage,
   fromWal: string | null,
@@ -35,9 +47,15 @@ export function skippedHistories(
 
 export class TimelineGaps {
   readonly #options: TimelineGapsOptions;
-  /** Marks do not tell: a standby marks all that it receives as archived. */
+  /**
+   * The history files that were found in the archive. `.done` files are no evidence of that, because a
+   * standby creates one for every file that it receives.
+   */
   readonly #closed = new Set<string>();
-  /** The archiver names its last failure until it takes another file. */
+  /**
+   * The archiver's `failedCount` at the last refusal that was handled. The archiver keeps reporting its last
+   * failure until it has archived another file.
+   */
   #handledFailure: number | null = null;
   #nextAtMs = 0;
   #isAsking = false;
@@ -46,7 +64,10 @@ export class TimelineGaps {
     this.#options = options;
   }
 
-  /** Takes back a file that the archive refuses, since the archiver would go no further. */
+  /**
+   * Marks a placeholder that the archive refuses as archived, because PostgreSQL's archiver would otherwise
+   * not get past it.
+   */
   async withdrawRefused(skipped: readonly string[], { failedWal, failedCount }: Archiver): Promise<void> {
     const { mark, clock, log } = this.#options;
     if (failedWal === null || !skipped.includes(failedWal) || failedCount === this.#handledFailure) return;
@@ -56,12 +77,16 @@ export class TimelineGaps {
     log.warn("archive.gap-refused", { wal: failedWal });
   }
 
-  /** Offers what the archive lacks. It never rejects, and takes as long as the archive hangs. */
+  /**
+   * Has PostgreSQL archive the placeholders that the archive lacks. The promise never rejects, and stays
+   * pending for as long as the archive hangs.
+   */
   async close(timeline: TimelineId, skipped: readonly string[], restoreCommand: string): Promise<void> {
     const { isInArchive, mark, clock, log } = this.#options;
     const open = skipped.filter((wal) => !this.#closed.has(wal));
     if (open.length === 0 || this.#isAsking || clock.nowMs() < this.#nextAtMs) return;
-    // An archive that is out of reach seems to lack everything. And a recovery fails if the last number that it finds is only held.
+    // The current timeline's history file must be in the archive first. An unreachable archive seems to lack
+    // every file, and a recovery fails if the last history file that it finds is a placeholder.
     const hasOwn = () => isInArchive(historyFileName(timeline), restoreCommand);
     this.#isAsking = true;
     try {

@@ -3,10 +3,16 @@ import type { PostgresStatus } from "../../cluster/observation.ts";
 import { MUTE_MS } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 
-/** Between looks that are farther apart anything may have been heard: this process, or its host, stood still. */
+/**
+ * If two checks are further apart than this, the measurements start again. This process or its host was
+ * paused, so it may have missed any contact in between.
+ */
 const LOOKS_APART_MS_MAX = 2_000;
 
-/** Measures for how long a primary has heard nobody. */
+/**
+ * Measures for how long a primary has known no Raft leader (`leaderlessMs`), and for how long it has had no
+ * responsive standby (`unwitnessedMs`).
+ */
 export class CutOffWatch {
   #leaderlessSinceMs: number | null = null;
   #unwitnessedSinceMs: number | null = null;
@@ -24,7 +30,7 @@ export class CutOffWatch {
       this.#muteMs = 0;
     }
     const muteMs = leastMuteMs(postgres);
-    // The silence that the look before saw counts, too.
+    // The time for which the standbys were already unresponsive at the previous check counts too.
     this.#unwitnessedSinceMs = muteMs < MUTE_MS ? null : (this.#unwitnessedSinceMs ?? nowMs - this.#muteMs);
     this.#muteMs = muteMs;
     this.#lookedAtMs = nowMs;
@@ -36,7 +42,10 @@ export class CutOffWatch {
   }
 }
 
-/** For how long the liveliest standby of a primary has been mute. Infinite if none streams; 0 if this is no primary. */
+/**
+ * Returns for how long the most responsive standby of a primary has made no progress. Returns infinity if no
+ * standby streams, and 0 if this server is not a primary.
+ */
 function leastMuteMs(postgres: PostgresStatus): number {
   if (postgres.kind !== "primary") return 0;
   const streaming = postgres.standbys.filter(

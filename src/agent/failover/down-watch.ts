@@ -1,29 +1,40 @@
-/** Measures for how long the appointed primary has served no clients. Only its own host sees when that began. */
+/**
+ * Measures for how long the appointed primary has served no clients. Only the primary's own host sees when
+ * that downtime started.
+ */
 import type { PostgresStatus } from "../../cluster/observation.ts";
 
 export class DownWatch {
   #hasServed = false;
   #sinceMs: number | null = null;
 
-  /** The server is being stopped. Its sessions end now, although the shutdown may take seconds. */
+  /**
+   * Records that the server is being stopped or has exited. Its sessions end at once, although a shutdown may
+   * take seconds.
+   */
   noteStop(nowMs: number): void {
     if (this.#hasServed) this.#sinceMs ??= nowMs;
   }
 
   /**
-   * @param isStopping a look during a stop may still find the server as it was.
-   * @param atMs when the look began.
+   * Records the result of a check of PostgreSQL.
+   * @param isStopping true while the server is being stopped, when a check may still find it running as
+   * primary.
+   * @param atMs the time at which the check started.
    */
   noteLook({ kind }: PostgresStatus, isAppointed: boolean, isStopping: boolean, atMs: number): void {
     if (!isAppointed || (kind === "primary" && !isStopping)) {
       this.#hasServed = isAppointed;
       this.#sinceMs = null;
     }
-    // A server that does not answer its member may well answer its clients.
+    // A server that does not answer its member may still answer its clients, so it does not count as down.
     if (kind !== "primary" && kind !== "unknown" && kind !== "unresponsive") this.noteStop(atMs);
   }
 
-  /** As in `MemberStatus`. */
+  /**
+   * Returns the field `downMs` of `MemberStatus`, which is absent unless the primary has stopped serving
+   * clients.
+   */
   status(nowMs: number): { readonly downMs?: number } {
     return this.#sinceMs === null ? {} : { downMs: Math.round(nowMs - this.#sinceMs) };
   }

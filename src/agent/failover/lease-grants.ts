@@ -1,8 +1,12 @@
 /**
- * The leader's side of a lease: it returns the primary's stamp after a quorum has confirmed, later than the stamp's arrival, that this
- * member still leads. From the stamp on, the primary may run for `leaseMs` by its own clock.
+ * Grants leases to the primary, on the Raft leader.
  *
- * The next leader is elected after that confirmation, so it is enough if it counts `leaseMs` from its election.
+ * 1. The primary's status arrives with a *stamp*, a time by the primary's own clock.
+ * 2. After that, the leader has a Raft quorum confirm that it is still the leader.
+ * 3. The leader returns the stamp, and the primary may run for `leaseMs` from the stamp, by its own clock.
+ *
+ * Any later leader is elected after that confirmation. So it is safe for a new leader to count `leaseMs` from
+ * its own election.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Epoch, MemberId, Term } from "../../base/ids.ts";
@@ -14,17 +18,20 @@ import { leaseMsOf, longestLeaseMs } from "../../cluster/state.ts";
 import { leaseEndMs } from "../../decision/failover/lease.ts";
 import { needsLease } from "../../decision/failover/quorum.ts";
 
-/** The message to a primary, by the method `LEASE_METHOD`: its stamp, and how long the lease lasts from there. */
+/**
+ * The message that grants a lease to a primary, sent with `LEASE_METHOD`. It has the primary's own stamp, and
+ * the duration of the lease from that stamp.
+ */
 export interface LeaseGrant {
   readonly epoch: Epoch;
   readonly stampMs: number;
   readonly durationMs: number;
 }
 
-/** The method for grants between members. */
+/** The name of the call between members that delivers a grant. */
 export const LEASE_METHOD = "grant-lease";
 
-/** Reads a grant from another member. @throws {Error} with what is wrong. */
+/** Parses a grant from another member. @throws {Error} if a field is missing or invalid. */
 export function parseLeaseGrant(payload: unknown): LeaseGrant {
   const fields = typeof payload === "object" && payload !== null ? payload : {};
   const { epoch, stampMs, durationMs } = fields as Partial<Record<keyof LeaseGrant, unknown>>;
@@ -39,7 +46,7 @@ export interface LeaseGrantsOptions {
   readonly consensus: Consensus;
   readonly clock: Clock;
   readonly log: Log;
-  /** Gives a grant to this member itself. */
+  /** Delivers a grant to this member itself, if the leader is also the primary's member. */
   readonly grantHere: (grant: LeaseGrant) => void;
 }
 
@@ -47,7 +54,10 @@ const CONFIRM_DEADLINE_MS = 1_000;
 
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
-  /** When the last returned stamp arrived, of any primary, during this member's leadership. */
+  /**
+   * When this leader last granted a lease, to any primary. The grant's stamp was taken before that time. Null
+   * if it has granted none during its leadership.
+   */
   #grantedAtMs: number | null = null;
   #stampMs: number | null = null;
   #isConfirming = false;
@@ -57,25 +67,33 @@ export class LeaseGrants {
     this.#options = options;
   }
 
-  /** Until when a lease can last, by this leader's clock. */
+  /** Returns the time until which a lease can last, by this leader's clock. */
   leaseUntilMs(leadingSinceMs: number): number {
     const longestMs = longestLeaseMs(this.#options.consensus.state);
     return leaseEndMs(leadingSinceMs, this.#grantedAtMs, longestMs);
   }
 
-  /** How far the primary was seen to have written in this epoch, while this member led. */
+  /**
+   * How far the primary was last seen to have written WAL in this epoch while this member was the leader.
+   * Null if it was not seen.
+   */
   get primaryLsn(): Lsn | null {
     const { reign } = this.#options.consensus.state;
     return this.#seen !== null && this.#seen.epoch === reign?.epoch ? this.#seen.lsn : null;
   }
 
-  /** Another member leads, and counts earlier leases from its own election. */
+  /**
+   * Forgets the last grant when this member is not the leader. The new leader counts earlier leases from its
+   * own election.
+   */
   forget(): void {
     this.#grantedAtMs = null;
     this.#stampMs = null;
   }
 
-  /** Looks at the primary's latest status, and starts to confirm a new stamp. */
+  /**
+   * Reads the primary's latest status, and starts the confirmation for a grant if the status has a new stamp.
+   */
   consider(leadingSinceMs: number): void {
     const { consensus } = this.#options;
     const { reign } = consensus.state;
@@ -101,7 +119,8 @@ export class LeaseGrants {
     term: Term,
   ): Promise<void> {
     const { consensus, clock, log, selfId, grantHere } = this.#options;
-    // A late confirmation is as good as a quick one: the lease counts from the stamp.
+    // The deadline can be generous. A late confirmation is as safe as a quick one, because the lease counts
+    // from the stamp.
     const deadlineMs = Math.max(CONFIRM_DEADLINE_MS, quorumMsOf(consensus.state.spec.timing));
     const confirmed = await consensus.barrier(deadlineMs);
     const { raft, state } = consensus;
@@ -110,7 +129,8 @@ export class LeaseGrants {
     const isStillReigning = reign?.epoch === stamp.epoch && reign.fence === null;
     if (confirmed.kind !== "reached" || !isStillLeading || !isStillReigning) return;
     const grant = { epoch: stamp.epoch, stampMs: stamp.stampMs, durationMs: leaseMsOf(state) };
-    // Counted before it is sent, because it may arrive even after an error. The stamp was taken earlier.
+    // The grant is recorded before it is sent, because it may arrive even if the call fails. The stamp was
+    // taken before the recorded time.
     this.#stampMs = stamp.stampMs;
     this.#grantedAtMs = clock.nowMs();
     if (primaryId === selfId) {
@@ -120,7 +140,7 @@ export class LeaseGrants {
     try {
       await consensus.call(primaryId, LEASE_METHOD, grant, CONFIRM_DEADLINE_MS);
     } catch (error) {
-      // The grant or its answer was lost. The next stamp is returned again.
+      // The grant or its answer was lost. No retry is needed, because the next stamp gets a grant of its own.
       log.debug("lease.grant-lost", { epoch: grant.epoch, error: String(error) });
     }
   }

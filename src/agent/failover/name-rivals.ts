@@ -1,19 +1,24 @@
 /**
- * Finds connections with another standby's name. PostgreSQL accepts the acknowledgement of any connection with a synchronous standby's
- * name: a copied host, a subscription, a backup tool.
+ * Finds *rivals*: replication connections that use the same `application_name` as a standby. PostgreSQL
+ * accepts acknowledgements from any connection with a synchronous standby's name, such as that of a copied
+ * host, a subscription or a backup tool.
  */
 
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { WalSender } from "../../cluster/observation.ts";
 
-/** How long the last message of a dead standby can be on its way. */
+/** How long the last reply of a dead standby can still be in transit. */
 const REPLY_MS = 1_000;
 
+/** What is known of one replication connection: when it was first seen, and its last reply. */
 interface Seen {
   readonly sinceMs: number;
   readonly replied: string | null;
-  /** The connection's last message came after this look. Null: it came before the first one, or never. */
+  /**
+   * The time of the check after which the connection's last reply arrived. Null if it has not replied since
+   * the first check that saw it.
+   */
   readonly saidAfterMs: number | null;
 }
 
@@ -21,7 +26,10 @@ export class NameRivals {
   #seen: ReadonlyMap<number, Seen> = new Map();
   #lookedAtMs = 0;
 
-  /** Adds a look. @returns for each connection with a rival who the rivals are. */
+  /**
+   * Records one check of the WAL senders.
+   * @returns a map from each connection whose name has rivals to the addresses and roles of those rivals.
+   */
   observe(senders: readonly WalSender[], nowMs: number): ReadonlyMap<WalSender, readonly string[]> {
     const before = this.#seen;
     const lookedAtMs = this.#lookedAtMs;
@@ -35,7 +43,7 @@ export class NameRivals {
     );
     return new Map(
       senders.flatMap((sender) => {
-        // PostgreSQL ignores case.
+        // PostgreSQL compares standby names without regard to case.
         const name = sender.name.toLowerCase();
         if (name.startsWith(SITE_NAME_PREFIX)) return [];
         const rivals = this.#rivalsOf(senders.filter((each) => each.name.toLowerCase() === name));
@@ -51,8 +59,11 @@ export class NameRivals {
   }
 
   /**
-   * A connection with another role is a rival. So are several connections of members that have sent messages since the newest one
-   * started: a server has one WAL receiver, and the remainder of an earlier connection is silent.
+   * Returns the rivals among connections with the same name. A connection that does not use the members'
+   * replication role is always a rival.
+   *
+   * Connections with that role are rivals if more than one of them has replied since the newest one started.
+   * A server has only one WAL receiver, and the leftover of its earlier connection sends no replies.
    */
   #rivalsOf(sameName: readonly WalSender[]): readonly WalSender[] {
     const members = sameName.filter(({ role }) => role === REPLICATION_ROLE);

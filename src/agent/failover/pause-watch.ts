@@ -1,14 +1,23 @@
-/** While writes wait for the next primary, a member leaves the processor and its server to the steps that end the pause. */
+/**
+ * Notices the first moments of the downtime in which writes wait for the next primary. During those moments a
+ * member postpones other work, to leave the processor and its server to the steps that end the downtime.
+ */
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
-/** A pause that lasts longer waits for something else than the processor. */
+/**
+ * How long other work is postponed. A downtime that lasts longer is waiting for something other than the
+ * processor.
+ */
 const YOUNG_MS = 500;
 
 export class PauseWatch {
   #sinceMs: number | null = null;
 
-  /** Whether such a pause is under way, and began a moment ago. Call it at each change. */
+  /**
+   * Checks whether the primary is changing, and the change started less than `YOUNG_MS` ago. Call it at each
+   * change of the cluster state or of the primary's status.
+   */
   isYoung(state: ClusterState, primary: Observation | null, nowMs: number): boolean {
     this.#sinceMs = isChangingPrimary(state, primary) ? (this.#sinceMs ?? nowMs) : null;
     return this.#sinceMs !== null && nowMs - this.#sinceMs < YOUNG_MS;
@@ -16,8 +25,9 @@ export class PauseWatch {
 }
 
 /**
- * Whether the pause cannot wait for this member's next look. A standby's steps come with the state, and the old primary has none left once
- * its successor is appointed.
+ * Checks whether this member's next check can be postponed without prolonging the downtime. A standby has a
+ * step to take only after the cluster state has changed. The old primary has no step left once it has stopped
+ * and pledged, and its successor is appointed.
  */
 export function isBystander(own: MemberStatus | null, state: ClusterState, before: ClusterState): boolean {
   const { reign } = state;
@@ -30,7 +40,11 @@ export function isBystander(own: MemberStatus | null, state: ClusterState, befor
   );
 }
 
-/** Before the fence only the word of the primary's own supervisor counts: in any other case the leader waits for what standbys see. */
+/**
+ * Checks whether a change of primary is in progress. Before the fence, only a report from the primary's own
+ * supervisor counts. In any other case the leader waits for what the standbys observe, so their checks must
+ * not be postponed.
+ */
 function isChangingPrimary(
   { reign, following, switchover }: ClusterState,
   primary: Observation | null,

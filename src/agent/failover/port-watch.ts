@@ -3,13 +3,19 @@ import type { Member } from "../../cluster/member.ts";
 
 export interface PortWatchOptions {
   readonly clock: Clock;
-  /** Whether a host says that nothing listens at this address. Never rejects. */
+  /**
+   * Returns true if the host refuses a connection to this address, which shows that nothing listens there. It
+   * never rejects.
+   */
   readonly isRefusing: (address: string) => Promise<boolean>;
 }
 
 const AGAIN_MS = 100;
 
-/** Searches for proof that a member is gone: its own port refuses connections, and so does its PostgreSQL's, unless it is a witness. */
+/**
+ * Probes a member's ports to confirm that the member is down. The failure is confirmed if the member's own
+ * port refuses connections, and so does the port of its PostgreSQL unless it is a witness.
+ */
 export class PortWatch {
   readonly #options: PortWatchOptions;
   #askedAtMs = Number.NEGATIVE_INFINITY;
@@ -20,12 +26,15 @@ export class PortWatch {
     this.#options = options;
   }
 
-  /** When both ports of this member were last asked, if they refused. Null: they did not, or were not asked. */
+  /**
+   * Returns the time of the last probe, if it was for this member and all its ports refused the connection.
+   * Returns null otherwise.
+   */
   refusedAtMs(id: Member["id"] | undefined): number | null {
     return this.#refused !== null && this.#refused.of === id ? this.#refused.atMs : null;
   }
 
-  /** Asks again if that is due, beside the caller's loop. */
+  /** Starts another probe of the member's ports in the background, if one is due. */
   ask({ id, kind, peerAddress, postgresAddress }: Member, onRefused: () => void): void {
     const { clock, isRefusing } = this.#options;
     const atMs = clock.nowMs();

@@ -1,4 +1,8 @@
-/** Looks up the facts of a price while a decision of the leader needs them. Outside its turns: a slow look must not delay a failover. */
+/**
+ * Runs the impact checks that the leader's decisions need, which ask the servers for their unlogged tables,
+ * sessions and slots. The checks run outside the leader's loop, because a slow check must not delay a
+ * failover.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { ReturnWait } from "../../cluster/failover/placement.ts";
@@ -11,11 +15,11 @@ import { historyLookKey } from "../../decision/failover/tell-lost.ts";
 
 export interface PriceWatchOptions {
   readonly clock: Clock;
-  /** Those of a switchover. Never rejects. */
+  /** Gathers the facts for the impact of a switchover. It never rejects. */
   readonly gatherFacts: (view: ClusterView) => Promise<PriceFacts>;
 }
 
-/** One for each purpose. */
+/** How many results are retained: one each for the failover history, a rolling restart and a failback. */
 const KEPT_MAX = 3;
 
 export class PriceWatch {
@@ -27,7 +31,10 @@ export class PriceWatch {
     this.#options = options;
   }
 
-  /** Call it at each turn. One look runs at a time. */
+  /**
+   * Starts an impact check if a decision needs one and no check is running. Call it at each iteration of the
+   * leader's loop.
+   */
   consider(view: ClusterView, decision: ClusterDecision, wait: ReturnWait | null, wake: () => void): void {
     const ofRestart = decision.reason === "restart-pricing" ? restartKey(view) : null;
     const key = historyLookKey(view) ?? ofRestart ?? returnLookKey(view, wait);

@@ -1,4 +1,7 @@
-/** Measures how long conditions of a primary have lasted, which a single look does not show. */
+/**
+ * Measures for how long conditions on a primary have lasted, such as a waiting commit or a standby without
+ * progress. A single check of PostgreSQL does not show that.
+ */
 import type { Lsn } from "../../base/lsn.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
@@ -8,71 +11,101 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { STALL_MS } from "../../decision/failover/decide-cohort.ts";
 import { NameRivals } from "./name-rivals.ts";
 
-/** The observed part of a primary's status. */
+/** The part of a primary's status that a single check observes. */
 export interface ObservedPrimary {
   readonly writtenLsn: Lsn;
   readonly standbys: readonly WalSender[];
-  /** Identifies the commits that wait for standbys now. A commit has the same name at every look. */
+  /**
+   * Identifies the commits that are waiting for standbys now. A commit has the same identifier at every
+   * check.
+   */
   readonly waitingCommits: readonly string[];
 }
 
-/** The same, with durations. */
+/** The primary's standbys and waiting commits, with the durations that were measured over several checks. */
 export interface WatchedPrimary {
   readonly standbys: readonly StandbyConnection[];
   readonly commitWaitMs: number | null;
 }
 
-/** For so long a standby that was slow must keep up before it is slow no more. */
+/** How long a standby that was slow must keep up before it stops counting as slow. */
 const KEPT_UP_MS = 10_000;
 
 const GONE_MS_MIN = 10_000;
-/** A standby replies every second, also if it gets no WAL. */
+/** A standby replies every second, even if it gets no WAL. After this time its reply is overdue. */
 const REPLY_MS_MAX = 1_200;
-/** A standby that had all WAL at the look before counts as lacking some for no longer than this, however long ago that look was. */
+/**
+ * If a standby had all WAL at the previous check and lacks some now, it counts as stuck for at most this
+ * time, however long ago that check was.
+ */
 const UNSEEN_MS_MAX = 500;
 
-/** A standby replies every second. After this time without a reply it counts as gone, although its WAL sender stays for minutes. */
+/**
+ * Returns the time without a reply after which a standby counts as gone. A standby replies every second, but
+ * its WAL sender stays for minutes after the standby has died.
+ */
 export function goneMsOf(spec: ClusterSpec): number {
   const { commitsMs, diskMs } = patienceOf(spec);
   return Math.max(GONE_MS_MIN, Math.max(commitsMs, diskMs) + 1_000);
 }
 
-/** Other consumers, and clones, reply rarely. */
+/**
+ * Checks whether this connection is a standby that replies every second. Other consumers of WAL, and clones,
+ * reply rarely.
+ */
 function repliesOften({ role, name, replied }: WalSender): boolean {
   const isOurs = role === REPLICATION_ROLE || name.startsWith(SITE_NAME_PREFIX);
   return isOurs && name !== "guacamole_clone" && replied !== null;
 }
 
 export class PrimaryWatch {
-  /** By the process id of the WAL sender. */
+  /** Each standby's last reply and when it was first seen, by the process id of the WAL sender. */
   #replies: ReadonlyMap<number, { readonly replied: string | null; readonly sinceMs: number }> = new Map();
   #gone: readonly WalSender[] = [];
   #isAnyMute = false;
   #waitingSinceMs: ReadonlyMap<string, number> = new Map();
-  /** By the process id of the WAL sender. */
+  /**
+   * Each standby's flush position, when the standby last made progress or had all WAL, and whether it has all
+   * WAL. The key is the process id of the WAL sender.
+   */
   #flushes: ReadonlyMap<
     number,
     { readonly lsn: Lsn | null; readonly sinceMs: number; readonly isComplete: boolean }
   > = new Map();
-  /** By the process id of the WAL sender: a position that the standby has yet to flush, and since when the primary has it. */
+  /**
+   * For each standby, a position that it still has to flush, and since when the primary has had that
+   * position. The key is the process id of the WAL sender.
+   */
   #owed: ReadonlyMap<number, { readonly lsn: Lsn; readonly sinceMs: number }> = new Map();
-  /** When a standby was slow last. By its name, since a slow one may also lose its connection. */
+  /**
+   * When each standby was last slow. The key is the standby's name, because a slow standby may also lose its
+   * connection.
+   */
   readonly #slowAtMs = new Map<string, number>();
   readonly #rivals = new NameRivals();
-  /** Names the server by its start and its timeline, which a promotion changes. */
+  /**
+   * The server that is being watched, and since when it has been seen as primary. It is identified by its
+   * start time and its timeline, which a promotion changes.
+   */
   #serving: { readonly server: string; readonly sinceMs: number } | null = null;
 
-  /** The WAL senders that the last look left out. */
+  /** The WAL senders that the last check left out, because their standbys have not replied for too long. */
   get gone(): readonly WalSender[] {
     return this.#gone;
   }
 
-  /** A standby that is not gone yet owes a reply. On an idle primary only a test write shows whether it is stuck. */
+  /**
+   * True if a standby's reply is overdue, but the standby does not count as gone yet. On an idle primary,
+   * only a test write shows whether that standby is stuck.
+   */
   get isAnyMute(): boolean {
     return this.#isAnyMute;
   }
 
-  /** Adds a look. Durations count from the first look with the condition. */
+  /**
+   * Records one check of the primary, and returns its result with durations. Each duration counts from the
+   * first check that showed the condition.
+   */
   observe(seen: ObservedPrimary, nowMs: number, goneMs = GONE_MS_MIN): WatchedPrimary {
     const { writtenLsn, waitingCommits } = seen;
     const standbys = this.#withoutGone(seen.standbys, nowMs, goneMs);
@@ -109,7 +142,10 @@ export class PrimaryWatch {
     };
   }
 
-  /** For how long this server has been seen as primary. A look without an answer does not begin that anew. */
+  /**
+   * Returns for how long this server has been seen as primary. A check that gets no answer does not restart
+   * that time.
+   */
   servingMs(
     { startedAtMs, timeline }: Pick<PrimaryStatus, "startedAtMs" | "timeline">,
     nowMs: number,
@@ -134,7 +170,10 @@ export class PrimaryWatch {
     return senders.filter((sender) => !this.#gone.includes(sender));
   }
 
-  /** A standby is slow if it stands still, and also if it moves, but stays behind. */
+  /**
+   * Records which standbys are slow. A standby is slow if it makes no progress for `STALL_MS`, and also if it
+   * makes progress but stays that far behind.
+   */
   #observePace(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
     const streaming = standbys.filter(({ state }) => state === "streaming");
     const before = this.#owed;
@@ -152,7 +191,7 @@ export class PrimaryWatch {
     for (const [name, atMs] of this.#slowAtMs) if (nowMs - atMs >= KEPT_UP_MS) this.#slowAtMs.delete(name);
   }
 
-  /** The server is no primary (any more). */
+  /** Forgets the measurements of standbys and commits, because the server is not a primary. */
   forget(): void {
     this.#waitingSinceMs = new Map();
     this.#flushes = new Map();

@@ -1,9 +1,10 @@
 /**
- * Disconnects the clients of a primary that is cut off. It runs beside the member's plans, at each look, because an idle session is left
- * alone until it runs its next statement.
+ * Disconnects the clients of a primary that is cut off. This runs at each check, independently of the
+ * member's plans, because an idle session is spared until it runs its next statement.
  *
- * PostgreSQL makes a commit visible when the session that waits for its standbys is ended. So of such a session only the connection is
- * closed: its client goes elsewhere, and its process waits on.
+ * If a session that waits for synchronous standbys is terminated, PostgreSQL makes its commit visible. So for
+ * such a session only the connection is closed: the client goes elsewhere, and the backend process keeps
+ * waiting.
  */
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -16,7 +17,7 @@ export class ClientSender {
   readonly #local: LocalPostgres;
   readonly #log: Log;
   #isUnderWay = false;
-  /** The waiting sessions whose connections are closed already. */
+  /** The process ids of the waiting sessions whose connections are already closed. */
   #closedPids: readonly number[] = [];
 
   constructor(local: LocalPostgres, log: Log) {
@@ -24,7 +25,7 @@ export class ClientSender {
     this.#log = log;
   }
 
-  /** Never rejects. After a failure the next look tries again. */
+  /** Disconnects the clients. It never rejects, and after a failure the next check tries again. */
   async sendAway(): Promise<void> {
     if (this.#isUnderWay) return;
     this.#isUnderWay = true;
@@ -48,7 +49,8 @@ export class ClientSender {
     try {
       await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
     } catch (error) {
-      // The supervisor hangs, or is of a release before 0.6.0. The clients must not wait for that.
+      // The supervisor hangs, or is of a release before 0.6.0 and cannot close connections. The clients must
+      // not wait for it, so their sessions are terminated instead.
       this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
       await this.#local.probe.endClients("ended", DEADLINE_MS);
     }

@@ -1,21 +1,34 @@
-/** What a member's process knows only because it has just started. */
+/**
+ * Tracks two facts about the start of a member's process: whether it has had contact with a Raft leader yet,
+ * and whether it found its PostgreSQL cleanly stopped.
+ */
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { LocalStatus } from "../local-status.ts";
 
-/** How long PostgreSQL waits for a member that knows whether this host is a copy. */
+/**
+ * How long the start of PostgreSQL waits for contact with a Raft leader, which shows that this host is not a
+ * copy of another.
+ */
 const MEETING_MS = 2_000;
 
 export class StartWatch {
   #startedAtMs: number | null = null;
-  /** A leader has spoken to this process, or there was nobody to do so. */
+  /**
+   * True once this process has had contact with a leader, has no other member to contact, or has waited for
+   * `MEETING_MS`.
+   */
   #isMet = false;
   #hasSeenOpen = false;
   #foundCleanAtMs: number | null = null;
 
   /**
-   * A copy of a host learns that from a member that reaches its original, before its PostgreSQL receives anything under that one's name. Without
-   * such a member PostgreSQL starts all the same: it needs no majority.
+   * Checks whether this host may still be a copy of another member's host, so that PostgreSQL must not start
+   * yet.
+   *
+   * A copy learns that it is one from a member that also reaches the original. That must happen before its
+   * PostgreSQL receives any WAL under the original's name. If no such member answers in time, PostgreSQL
+   * starts anyway, because it needs no Raft majority.
    */
   isUnproven({ state, raft }: Consensus, nowMs: number): boolean {
     this.#startedAtMs ??= nowMs;
@@ -24,12 +37,18 @@ export class StartWatch {
     return !this.#isMet;
   }
 
-  /** The appointed primary's host ends. If that is cancelled, its server is wanted back as after a boot. */
+  /**
+   * Records that the appointed primary's host is shutting down. If that shutdown is cancelled, the primary
+   * should start again as it would after a boot.
+   */
   noteEnding(): void {
     this.#hasSeenOpen = false;
   }
 
-  /** Call it for each status. @param primary the appointed primary's, as it was last heard. */
+  /**
+   * Returns the field `afterCleanStopMs` of the member's status, and must be called for each status.
+   * @param primary the last status that was received from the appointed primary.
+   */
   status(
     { postgres, told }: LocalStatus,
     primary: MemberStatus | undefined,

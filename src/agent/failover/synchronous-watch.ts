@@ -2,18 +2,24 @@ import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import type { SynchronousStatus } from "../../cluster/observation.ts";
 import type { ProbedStatus } from "../../cluster/probed-server.ts";
 
-/** Since when `synchronous_standby_names` is in effect on this primary. */
+/**
+ * Tracks from which WAL position on the present value of `synchronous_standby_names` is in effect on this
+ * primary.
+ */
 export class SynchronousWatch {
   #synchronous: SynchronousStatus | null = null;
-  /** At so many looks in a row every walsender went by it. */
+  /** The number of consecutive checks at which every WAL sender was using the setting. */
   #looksInEffect = 0;
 
   /**
-   * The effective setting, and a WAL position at or after the moment at which it took effect. While the configuration is
-   * being changed the old one is still reported: it counts only once the plan, with its checkpoint, is through.
+   * Returns the setting in effect, and a WAL position at or after the moment at which it took effect. While
+   * the configuration is being changed, the old setting is still reported. The new one counts only once the
+   * plan, including its checkpoint, has finished.
    *
-   * The session that shows the setting may have read it before the walsenders, which release commits. So the position is taken anew until
-   * each of them shows the standing that the setting gives its standby, and once more, since their standing does not show a new k.
+   * The session that shows the setting may have reloaded it before the WAL senders did, and it is the WAL
+   * senders that release commits. So the position is taken anew until each WAL sender shows the `sync_state`
+   * that the setting gives its standby. It is then taken once more, because `sync_state` does not show a
+   * change of k.
    */
   note(seen: Extract<ProbedStatus, { kind: "primary" }>, isChanging: boolean): SynchronousStatus {
     const names = seen.synchronousStandbyNames;
@@ -29,7 +35,7 @@ export class SynchronousWatch {
     return this.#synchronous;
   }
 
-  /** The server is no primary any more. */
+  /** Forgets the setting, because the server is not a primary any more. */
   forget(): void {
     this.#synchronous = null;
   }

@@ -1,4 +1,7 @@
-/** Asks the ports of the other voters while a primary hears nobody, to learn whether any of them could take over (`cut-off.ts`). */
+/**
+ * Probes the ports of the other voters while a primary knows no Raft leader, to learn whether enough of them
+ * run for a failover (`cut-off.ts`).
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -17,7 +20,7 @@ export class VoterPorts {
     this.#isRefusing = isRefusing;
   }
 
-  /** Never waits: the next look has the answers. */
+  /** Starts a probe of each voter's ports, and never waits. The member's next check gets the results. */
   ask(voters: readonly Member[]): void {
     const [clock, isRefusing] = [this.#clock, this.#isRefusing];
     if (isRefusing === undefined) return;
@@ -28,6 +31,7 @@ export class VoterPorts {
     }
   }
 
+  /** Returns, for each voter, the time since its ports last refused a probe, or null if they never did. */
   seen(voters: readonly Member[], nowMs: number): NonNullable<MemberView["otherVoters"]> {
     return voters.map(({ id }) => {
       const atMs = this.#refusedAtMs.get(id);

@@ -1,4 +1,7 @@
-/** Writes the cluster's events into this member's log, so that the log of any member tells what has happened. */
+/**
+ * Writes the cluster's events into this member's log, so that the log of any member shows what has happened
+ * in the cluster.
+ */
 
 import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
@@ -11,9 +14,15 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface EventLogOptions extends OwnMember {
-  /** Events up to this one were logged by an earlier process. */
+  /**
+   * The id of the last event that was stored when this process started. An earlier process has logged the
+   * events up to this id.
+   */
   readonly eventIdAtStart: number;
-  /** The lines in the API's words. */
+  /**
+   * Words an event as a log line. This function and the next two come from the API layer, so that the log
+   * uses the API's sentences.
+   */
   readonly lineOfEvent: (
     view: Pick<OwnMember, "selfId"> & { state: ClusterState },
     event: StoredEvent,
@@ -22,7 +31,10 @@ export interface EventLogOptions extends OwnMember {
   readonly lineOfLostMajority: (snapshot: ClusterSnapshot) => LogLine;
 }
 
-/** These parts of a change of the primary reach the cluster state after the promotion, and without an event. */
+/**
+ * The two log lines about a change of the primary. Their facts reach the cluster state after the promotion,
+ * and without an event.
+ */
 type Part = "downtime" | "losses";
 
 const EVENTS_AT_ONCE = 500;
@@ -34,11 +46,20 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   readonly atStop = "leave";
   readonly #startedAtMs = this.options.clock.wallMs();
   #lastId = this.options.eventIdAtStart;
-  /** A new member receives the cluster's whole past, which does not belong in its log. */
+  /**
+   * True while a new member reads events from before its start. It receives the cluster's whole history,
+   * which does not belong in its log.
+   */
   #isInPast = this.#lastId === 0;
-  /** The parts that are not logged yet, each after the epoch of its new primary. */
+  /**
+   * The lines about changes of the primary that are not logged yet. Each key is the epoch of the new primary,
+   * followed by the `Part`.
+   */
   readonly #awaited = new Set<string>();
-  /** Since when this member has no Raft leader, and whether the log says so. */
+  /**
+   * Since when this member has had no Raft leader, and whether that has been logged. Null while it has a
+   * leader.
+   */
   #leaderless: { readonly sinceMs: number; isLogged: boolean } | null = null;
 
   async turn(): Promise<Pause> {
@@ -50,7 +71,7 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
       const { id, name, atMs, fields, audit } = event;
       this.#lastId = id;
       this.#isInPast &&= atMs < this.#startedAtMs;
-      // The audit trail is logged by the member that got the request.
+      // An entry of the audit trail is logged only by the member that received the request.
       if (this.#isInPast || audit !== undefined) continue;
       this.#log(lineOfEvent({ state, selfId }, event), atMs);
       if (name === "primary.promoted")
@@ -68,7 +89,10 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
     return { until: () => consensus.appliedIndex !== appliedIndex || consensus.raft.leaderId === null };
   }
 
-  /** Without a majority no event can be recorded, so each member logs that by itself. */
+  /**
+   * Logs the loss and the return of the Raft majority. Without a majority no event can be recorded, so each
+   * member detects and logs this itself.
+   */
   #logLostMajority(): void {
     const { consensus, clock, log, lineOfLostMajority } = this.options;
     if (consensus.raft.leaderId !== null) {
@@ -83,7 +107,10 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
     this.#log(lineOfLostMajority(snapshotOf(this.options)), clock.wallMs());
   }
 
-  /** A member that was down gets the events of that time when it is back, and they must not read as news. */
+  /**
+   * Logs a line, and prefixes it with its time if the event is older than this process. A member that was
+   * down receives the missed events when it is back, and they must not look like current events.
+   */
   #log(line: LogLine | null, atMs: number): void {
     if (line === null) return;
     const { level, event, text, ...fields } = line;

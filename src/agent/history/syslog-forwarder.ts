@@ -1,9 +1,13 @@
 /**
- * Sends the audit trail to a syslog daemon: each change and refusal from the member that got the request. Changes are read from the
- * cluster state, starting where this member had stopped. So they are certain, and are sent after a restart too, possibly twice with the
- * same id. Refusals are only known here, and a limited number waits in memory.
+ * Sends the audit trail to a syslog daemon. Each change and each refusal is sent by the member that received
+ * the request.
  *
- * Nothing waits for the daemon. If it does not answer, this tries again and again, and reports it in the log and in the status.
+ * Committed changes are read from the stored events, starting after the last event that this member has
+ * handled. So they survive a restart of the member, after which a change may be sent twice with the same id.
+ * Refusals are known only to this process, and a limited number of them waits in memory.
+ *
+ * No request waits for the daemon. If the daemon is unreachable, the forwarder keeps retrying, and reports
+ * the problem in the log and in the member's status.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -24,22 +28,24 @@ import {
 } from "./syslog-message.ts";
 
 export interface SyslogLink {
-  /** Resolves once the message has left this process. The protocol has no acknowledgements. */
+  /** Resolves once the message has left this process. The syslog protocol has no acknowledgements. */
   send(message: string): Promise<void>;
   close(): void;
 }
 
-/** An entry of the audit trail as the API shows it. It is sent whole. */
+/**
+ * An entry of the audit trail as the API shows it. All of its fields are sent, not only those of this type.
+ */
 type AuditRecord = WithValues & { readonly at: string; readonly outcome: string };
 
 export interface SyslogForwarderOptions {
-  /** The daemon's address, as the host's file has it. */
+  /** The daemon's address, as written in the host's configuration file. */
   readonly target: string;
   readonly facility: number;
   readonly describeChange: (event: StoredEvent, state: ClusterState) => AuditRecord;
-  /** Rejects with the reason if the daemon cannot be reached. */
+  /** Connects to the daemon. Rejects with the reason if the daemon cannot be reached. */
   readonly open: () => Promise<SyslogLink>;
-  /** The last sent event, and the member that sent it. */
+  /** The path of the file that stores this member's id and the id of the last event that it has handled. */
   readonly sentFile: string;
   readonly hostName: string;
   readonly version: string;
@@ -48,12 +54,17 @@ export interface SyslogForwarderOptions {
   readonly log: Log;
 }
 
-/** With more waiting refusals the oldest is lost. */
+/** The maximum number of queued entries. If the queue is full, the oldest entry is lost. */
 const WAITING_MAX = 1_000;
 const EVENTS_AT_ONCE = 500;
-/** The pause without an event, because changes may have been applied meanwhile. */
+/**
+ * How long the loop sleeps if nothing wakes it. It then checks again, because changes may have been applied
+ * meanwhile.
+ */
 const LOOK_MS = 30_000;
-/** Daemons accept at least 2048 bytes, and by default 8192 or more. */
+/**
+ * The length to which an entry is shortened. Daemons accept at least 2048 bytes, and by default 8192 or more.
+ */
 const LENGTH_MAX = 7_500;
 
 interface Source {
@@ -72,7 +83,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   #appliedIndex = 0;
   #link: SyslogLink | null = null;
   #isStopped = false;
-  /** The id of the last event that was handled. Null: not read yet. */
+  /** The id of the last event that was handled. Null until the id has been read from `sentFile`. */
   #sentUpTo: number | null = null;
   #sequence = 0;
   #lost = 0;
@@ -87,7 +98,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     };
   }
 
-  /** From now on changes are sent too. */
+  /** Gives the forwarder access to the stored events, so that it starts to send committed changes too. */
   attach(consensus: Consensus, memberId: MemberId): void {
     this.#source = { consensus, memberId };
     this.driver.wake();
@@ -99,7 +110,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     if (this.#appliedIndex !== before && this.driver.failure === null) this.driver.wake();
   }
 
-  /** Adds an entry that no other member knows. */
+  /** Queues an entry that only this member knows, such as a refusal. */
   tell(record: AuditRecord): void {
     this.#waiting.push(record);
     if (this.#waiting.length > WAITING_MAX) {
@@ -145,7 +156,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
       const { outcome } = record;
       const messageId = outcome === "changed" ? "audit.change" : `audit.${outcome}`;
       await this.#send(messageId, outcome === "refused" ? "warning" : "notice", record);
-      // It may have been dropped meanwhile.
+      // A full queue may have dropped the record while it was being sent.
       if (this.#waiting[0] === record) this.#waiting.shift();
     }
   }
@@ -160,7 +171,8 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
       const [first] = events;
       if (first === undefined) return;
       if (before > 0 && first.id > before + 1) {
-        // Not all of these were entries of the audit trail, but the number is unknown.
+        // The missing events were removed from the store before they were sent. All of them are counted as
+        // lost, because it is unknown how many of them were entries of the audit trail.
         this.#lost += first.id - before - 1;
         this.#sentUpTo = first.id - 1;
         await this.#sendLost();
@@ -176,7 +188,10 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     }
   }
 
-  /** A failed read of the events is not the daemon's fault. */
+  /**
+   * Reads the next stored events. A failed read returns no events instead of throwing, because it must not be
+   * reported as a problem of the daemon.
+   */
   async #read({ consensus }: Source, afterId: number): Promise<readonly StoredEvent[]> {
     try {
       return await consensus.readEvents(afterId, EVENTS_AT_ONCE);
@@ -217,7 +232,10 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     this.#sequence += 1;
   }
 
-  /** The position of another member in this directory does not count, nor does an event that is gone or does not exist yet. */
+  /**
+   * Reads the id of the last handled event from `sentFile`. Returns 0 if another member wrote the file, or if
+   * the file names an event that is newer than all stored events.
+   */
   async #readSent({ consensus, memberId }: Source): Promise<number> {
     const [id = "", text = ""] = readWords(this.options.sentFile);
     const upTo = Number(text);
@@ -230,7 +248,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     try {
       writeWhole(this.options.sentFile, `${memberId} ${this.#sentUpTo}\n`, 0o600);
     } catch (error) {
-      // It is sent once more after a restart.
+      // The only consequence is that some changes are sent again after a restart.
       this.options.log.warn("audit.syslog-not-kept", { error: String(error) });
     }
   }

@@ -1,36 +1,43 @@
-/** Messages for syslog daemons, in ASCII: in the form of the protocol (RFC 5424), and in that of a host's local daemon. */
+/**
+ * Formats messages for syslog daemons in ASCII: either as RFC 5424 defines them, or as a host's local daemon
+ * expects them.
+ */
 
-/** RFC 5424, table 2: the ones used here. */
+/** The severities of RFC 5424, table 2, that guacamole uses. */
 export type SyslogSeverity = "error" | "warning" | "notice";
 
 export interface SyslogMessage {
-  /** The protocol's number, 0 to 23. */
+  /** The syslog facility's number, from 0 to 23. */
   readonly facility: number;
   readonly severity: SyslogSeverity;
   readonly atMs: number;
-  /** Empty: unknown. */
+  /** The name of this host, or the empty string if it is unknown. */
   readonly hostName: string;
   readonly appName: string;
   readonly processId: number;
-  /** The type of the message, for filters. */
+  /** The type of the message, by which receivers can filter. */
   readonly messageId: string;
-  /** The release of this program. */
+  /** The release of guacamole. */
   readonly version: string;
-  /** Counts the messages of this process, so that a reader notices missing ones. */
+  /**
+   * The number of this message among the messages of this process, so that a receiver can notice missing
+   * ones.
+   */
   readonly sequence: number;
-  /** Is written as JSON. */
+  /** The payload, which is written as JSON. */
   readonly content: unknown;
 }
 
 const SEVERITIES: Readonly<Record<SyslogSeverity, number>> = { error: 3, warning: 4, notice: 5 };
-/** After this one, `sequenceId` starts again. */
+/** The largest `sequenceId`. After this value the sequence restarts at 1. */
 const SEQUENCE_MAX = 2_147_483_647;
 
 const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /**
- * The form that a host's local daemon reads from its socket, that of `syslog(3)` (RFC 3164, section 4.1, without a host): neither
- * rsyslog nor journald accepts RFC 5424 there. One line, without a line break at its end.
+ * Formats a message as a host's local daemon reads it from its socket. This is the format of `syslog(3)` (RFC
+ * 3164, section 4.1, without a host name), because neither rsyslog nor journald accepts RFC 5424 on that
+ * socket. The result is one line without a final line break.
  */
 export function formatLocalSyslog(message: SyslogMessage): string {
   const { facility, severity, atMs, appName, processId, messageId } = message;
@@ -44,7 +51,7 @@ export function formatLocalSyslog(message: SyslogMessage): string {
   return `<${priority}>${MONTHS[at.getMonth()]} ${day} ${time} ${tag}[${processId}]: ${text}`;
 }
 
-/** The form of RFC 5424. One line, without a line break at its end. */
+/** Formats a message according to RFC 5424. The result is one line without a final line break. */
 export function formatSyslog(message: SyslogMessage): string {
   const { facility, severity, atMs, hostName, appName, processId, messageId } = message;
   const priority = facility * 8 + SEVERITIES[severity];
@@ -62,17 +69,24 @@ export function formatSyslog(message: SyslogMessage): string {
   return `${header.join(" ")} ${meta}${origin} ${asciiJson(message.content)}`;
 }
 
-/** Printable ASCII without blanks. If nothing is left: `-`, the protocol's empty value. */
+/**
+ * Reduces a text to printable ASCII without spaces. Returns `-`, the protocol's empty value, if nothing
+ * remains.
+ */
 function word(text: string, lengthMax: number): string {
   const printable = text.replace(/[^\x21-\x7e]/g, "").slice(0, lengthMax);
   return printable === "" ? "-" : printable;
 }
 
+/** Removes the characters that cannot appear unescaped in a quoted ASCII parameter of RFC 5424. */
 function quoted(text: string): string {
   return text.replace(/[^\x20-\x7e]/g, "").replace(/["\\\]]/g, "");
 }
 
-/** Without a byte order mark, daemons agree only on ASCII. */
+/**
+ * Serializes a value as JSON in which all non-ASCII characters are escaped. Without a byte order mark,
+ * daemons agree only on ASCII.
+ */
 function asciiJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\u007f-\uffff]/g,
@@ -80,18 +94,18 @@ function asciiJson(value: unknown): string {
   );
 }
 
-/** A message in a stream: its length comes first (RFC 6587, section 3.4.1). */
+/** Frames a message for a stream by prefixing its length (RFC 6587, section 3.4.1). */
 export function framed(message: string): string {
   return `${message.length} ${message}`;
 }
 
-/** An entry with values, and the number of values left out. */
+/** An audit entry with changed values. `untold` is the number of values that are omitted. */
 export interface WithValues {
   readonly values: readonly unknown[];
   readonly untold: number;
 }
 
-/** The same entry with as many of its values as fit into this length, as JSON in ASCII. */
+/** Returns the entry with as many of its values as fit into `lengthMax` characters of ASCII JSON. */
 export function withinLength<Entry extends WithValues>(entry: Entry, lengthMax: number): Entry {
   let fitting = entry;
   while (fitting.values.length > 0 && asciiJson(fitting).length > lengthMax)

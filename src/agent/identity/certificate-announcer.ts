@@ -1,4 +1,8 @@
-/** Works out what the cluster state is to say of this host's certificate, so that poolers can verify it, and when PostgreSQL may show it. */
+/**
+ * Works out what the cluster state must record about this host's custom certificate, so that the poolers can
+ * verify it. It also decides when PostgreSQL may start to present a new certificate, so that the poolers can
+ * trust the certificate first.
+ */
 
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Shown } from "../../cluster/identity/own-files.ts";
@@ -11,24 +15,32 @@ import { placeOf } from "../../decision/desired-settings.ts";
 import { announceCertificate, type CertificateStep } from "../../decision/pooler/announce-certificate.ts";
 import type { OwnMember } from "../own-member.ts";
 
-/** As `shownTrustOf`. */
+/** Finds what a pooler needs to verify a certificate chain. `shownTrustOf` implements it. */
 export type TrustOf = (
   here: { readonly chainPem: string; readonly clientsPem: string; readonly host: string },
   wallMs: number,
 ) => ShownTrust;
 
 export interface OwnFilesNow {
-  /** `none`: the host's file names no certificate. Null: this process has read no usable one. */
+  /**
+   * The custom certificate that was read from the files. It is `none` if `guacamole.toml` names no
+   * certificate, and null if this process has not read a usable one.
+   */
   readonly shown: Shown | "none" | null;
   readonly clientsPem: string;
   readonly inUse: OwnTlsInUse | null | undefined;
 }
 
-/** The host's CAs, which may get the root, are read again after so long. */
+/**
+ * How long a result of `TrustOf` is cached. The root may be added to the operating system's CAs later, so
+ * they are read again after this time.
+ */
 const KNOWN_MS = 600_000;
 
 export class CertificateAnnouncer {
-  /** For the member's `shows`. Null: nothing. */
+  /**
+   * The value to propose for this member's `shows` in the cluster state. Null if nothing is to be recorded.
+   */
   record: ShownTrust | null = null;
   readonly #self: OwnMember;
   readonly #trustOf: TrustOf;
@@ -40,7 +52,9 @@ export class CertificateAnnouncer {
     this.#trustOf = trustOf;
   }
 
-  /** PostgreSQL keeps the certificate that it has. */
+  /**
+   * Whether PostgreSQL must keep its present certificate, because the poolers do not trust the new one yet.
+   */
   get isHeld(): boolean {
     return this.#step?.isHeld === true;
   }
@@ -49,7 +63,10 @@ export class CertificateAnnouncer {
     return this.#step !== null;
   }
 
-  /** @throws if the host's CAs cannot be read. */
+  /**
+   * Decides the next step for the present files, and updates `record`.
+   * @throws if the operating system's CAs cannot be read.
+   */
   look({ shown, clientsPem, inUse }: OwnFilesNow): void {
     const { consensus, selfId, clock } = this.#self;
     const { state } = consensus;
@@ -72,6 +89,7 @@ export class CertificateAnnouncer {
     [this.#step, this.record] = [step.reason === "settled" ? null : step, step.record];
   }
 
+  /** Checks whether every pooler that may be running has loaded the server CAs of the cluster state. */
   #isSpread(): boolean {
     const { consensus, clock } = this.#self;
     const { state, observations } = consensus;

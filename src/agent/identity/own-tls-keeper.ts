@@ -1,8 +1,11 @@
 /**
- * Brings the owner's certificate and CAs to this host's PostgreSQL, and keeps the members' password, which they need from then on.
+ * Installs the custom certificate and client CAs of `guacamole.toml` in this host's PostgreSQL, and maintains
+ * the members' replication password (`roadmap/0012-certificates.md`). A server with custom TLS asks members
+ * for that password, because the custom CA could sign a member's name.
  *
- * The cluster state says which servers ask for the password. Each of them and all who connect to it follow that one fact, and the
- * supervisor uses the owner's files only together with it.
+ * The cluster state records which servers ask for the password (`asksPassword`). Each of these servers, and
+ * everybody who connects to it, follows that one fact. The supervisor uses the custom files only while its
+ * server asks for the password.
  */
 
 import { isSameJson } from "../../base/json-hash.ts";
@@ -30,35 +33,59 @@ import { listProblems, ownTlsProblems } from "./own-tls-problems.ts";
 import { whyClientsWait, whyShownWaits } from "./own-tls-validity.ts";
 
 export interface OwnTlsKeeperOptions extends OwnMember {
-  /** Null: this host's file names nothing. Each function reads its files, and is null where none are named. */
+  /**
+   * The readers of the custom files, or null if `guacamole.toml` names none. `shown` reads the server's
+   * certificate, and `clients` the client CAs. Each is null if its files are not configured.
+   */
   readonly files: {
     readonly shown: (() => Result<Shown, string>) | null;
     readonly clients: (() => Result<Clients, string>) | null;
     readonly trustOf: TrustOf;
   } | null;
   readonly supervisor: {
-    /** If there is no supervisor now, the next one gets it. */
+    /**
+     * Sends the custom TLS contents and the password to the supervisor. If no supervisor is connected now,
+     * the next one gets them.
+     */
     offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
-    /** Null: PostgreSQL takes them, as far as can be tried. Rejects if no supervisor answers. */
+    /**
+     * Returns why PostgreSQL would not start with these contents, or null if the test found no problem.
+     * Rejects if no supervisor answers.
+     */
     whyRefused(own: OwnTls): Promise<string | null>;
-    /** Null: none has answered yet. Undefined: it is of an older release. */
+    /**
+     * The custom TLS that PostgreSQL uses. Null if no supervisor has answered yet, and undefined if the
+     * supervisor runs an older release.
+     */
     readonly ownTls: OwnTlsInUse | null | undefined;
   };
-  /** Gives the members' role this verifier, unless it has it. Rejects if it cannot. */
+  /**
+   * Sets the password of the members' replication role to this verifier, unless the role has it already.
+   * Rejects on failure.
+   */
   readonly keepPassword: (verifier: string) => Promise<void>;
-  /** What that role has in this host's data. Null: no valid password. Rejects if it cannot be asked. */
+  /**
+   * Returns the verifier of the replication role in this host's data, or null if the role has no valid
+   * password. Rejects if PostgreSQL does not answer.
+   */
   readonly storedVerifier: () => Promise<string | null>;
-  /** @returns whether the other site had sessions here. Rejects if it cannot. */
+  /** Terminates the sessions of the other site. Rejects on failure. @returns whether there were any. */
   readonly endLinkSessions: () => Promise<boolean>;
 }
 
-/** How soon a changed file is noticed. */
+/** The usual interval, which is how soon a changed file is noticed. */
 const LOOK_EVERY_MS = 5_000;
-/** Standbys may be waiting for the password. */
+/**
+ * The interval while the password or the cluster state is not up to date, because standbys may be waiting for
+ * them.
+ */
 const SOON_MS = 100;
-/** While the role has a wrong one, no standby can connect. */
+/**
+ * The interval at which the primary's member checks the password. While the replication role has a wrong one,
+ * no standby can connect.
+ */
 const PASSWORD_EVERY_MS = 1_000;
-/** Where only the other site may need it. */
+/** The interval at which the primary's member checks the password if only the other site may need it. */
 const SHARED_EVERY_MS = 30_000;
 const IDLE_MS = 3_600_000;
 const OUTDATED = "PostgreSQL's certificates or the members' password are not up to date";
@@ -69,26 +96,38 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
   readonly name = "postgres-tls";
   readonly failureEvent = "certificate.not-taken";
   readonly retryMs = PASSWORD_EVERY_MS;
-  /** The last usable contents. Null: there were none in this process. */
+  /**
+   * The last usable contents of the custom certificate's files, and below of the client CAs' files. Null if
+   * this process has read none.
+   */
   #shown: Shown | null = null;
   #clients: Clients | null = null;
   readonly #announcer =
     this.options.files && new CertificateAnnouncer(this.options, this.options.files.trustOf);
   #readAtMs = Number.NEGATIVE_INFINITY;
   #unusable: readonly string[] = [];
+  /**
+   * For the certificate and for the client CAs, the contents that PostgreSQL has tested last, and its error
+   * if it refused them.
+   */
   readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
   #known: { readonly password: string; readonly verifier: string } | null = null;
-  /** Why this host does not begin to ask for the password, as a clause. Null: nothing keeps it. */
+  /** Why this host does not start to ask for the password, as a clause. Null if nothing prevents it. */
   #whyHeld: string | null = null;
-  /** The role's last password came from a link. */
+  /** Whether the replication role's last password was derived from the secret of a link between two sites. */
   #wasShared = false;
 
-  /** What the members' role must have. Null: nobody asks for a password, here or on a linked site. */
+  /**
+   * The verifier that the replication role must have. Null if no server needs the password, in this cluster
+   * or on a linked site.
+   */
   get verifier(): string | null {
     return this.#isKept ? (this.#known?.verifier ?? null) : null;
   }
 
-  /** The status of the member's other certificates, with that of these. */
+  /**
+   * Adds the custom TLS of PostgreSQL, and its problems, to the status of the member's other certificates.
+   */
   addTo(status: CertificatesStatus | null): CertificatesStatus | null {
     if (status === null || (!this.#isNeeded && this.options.files === null)) return status;
     const { files, consensus, supervisor, clock } = this.options;
@@ -106,9 +145,12 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     return { ...status, problems, ...(inUse == null ? {} : { postgres: inUse }) };
   }
 
-  /** Before the member's loop starts PostgreSQL, so that its first client sees the owner's certificate. */
+  /**
+   * Sends the custom files to the supervisor before the member's loop starts PostgreSQL, so that even the
+   * first client sees the custom certificate.
+   */
   async prepare(): Promise<void> {
-    // The first turn tries again.
+    // A failure is only logged, because the first iteration tries again.
     const { state } = this.options.consensus;
     if (this.options.files !== null && !isPasswordAsked(state)) this.#whyHeld = whyNoPassword(state);
     await this.#offer().catch((error: unknown) =>
@@ -146,7 +188,10 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     } as const;
   }
 
-  /** Members of older releases know no password. */
+  /**
+   * Whether this host is a member, and all members understand the `ask-password` change. Members of older
+   * releases know no password.
+   */
   get #isPossible(): boolean {
     const { consensus, selfId } = this.options;
     return (
@@ -154,12 +199,16 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     );
   }
 
+  /** Whether a server of this cluster asks for the password, or this host is configured to do so. */
   get #isNeeded(): boolean {
     const { files, consensus } = this.options;
     return isPasswordAsked(consensus.state) || (files !== null && this.#isPossible);
   }
 
-  /** The other site cannot set it while it follows, and may get certificates at any time. */
+  /**
+   * Whether the replication role must have the password. It always must with a linked site, which cannot set
+   * the password while it is the standby cluster, and may get custom certificates at any time.
+   */
   get #isKept(): boolean {
     const { state } = this.options.consensus;
     return (this.#isNeeded && this.#whyHeld === null) || sharedSecretOf(state) !== null;
@@ -168,7 +217,8 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
   async turn(): Promise<number> {
     this.#whyHeld = await this.#whyNotToBegin();
     await this.#offer();
-    // First: the standbys connect again as soon as it is agreed.
+    // The password is set first, because the standbys reconnect as soon as the cluster state says that this
+    // server asks for it.
     const isKept = await this.#keepPassword();
     if (!(await this.#agree()) || !isKept) return SOON_MS;
     if (this.#announcer?.isUnderWay === true || (this.#isNeeded && reigns(this.options)))
@@ -178,8 +228,9 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
   }
 
   /**
-   * The first server that asks for a password which the data lacks would lock its standbys out. One that asks already goes on: another
-   * certificate would lock its clients out.
+   * Returns why this host must not start to ask for the password, or null. The first server that asks for a
+   * password that the data lacks would lock out its standbys. Once a server asks, nothing is held back,
+   * because a change of its certificate would lock out its clients.
    */
   async #whyNotToBegin(): Promise<string | null> {
     const { files, consensus, status, storedVerifier } = this.options;
@@ -195,7 +246,10 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
       : `the replicated data has no SCRAM verifier for the password with which this cluster logs in to its source. Run on the source: SET password_encryption = 'scram-sha-256'; ALTER ROLE ${REPLICATION_ROLE} PASSWORD '…' VALID UNTIL 'infinity'`;
   }
 
-  /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
+  /**
+   * Sends the custom files and the password to the supervisor. Every supervisor has the password at all
+   * times, so that it is ready when a server starts to ask for it.
+   */
   async #offer(): Promise<void> {
     const { files, consensus, supervisor } = this.options;
     await this.#read();
@@ -209,9 +263,11 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
       clientsPem: clients?.caPem ?? "",
       inUse: supervisor.ownTls,
     });
-    // Where the files were unusable from the start of this process, the supervisor keeps what it had.
+    // A part whose files have been unusable since this process started is left out, so that the supervisor
+    // retains what it had.
     const own: OwnTls = {
-      // As a passfile has it. A source's password is anybody's text.
+      // The password is escaped for a passfile, because the password of a standby cluster's source can
+      // contain any character.
       memberPassword: password.replace(/[\\:]/g, "\\$&"),
       ...((shown === null && files?.shown != null) || this.#announcer?.isHeld === true ? {} : { shown }),
       ...(clients === null && files?.clients != null ? {} : { clients }),
@@ -245,7 +301,10 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     this.#unusable = unusable;
   }
 
-  /** PostgreSQL tries each new content once. Its dates are judged at each look. */
+  /**
+   * Returns the contents if they can be used now, and otherwise the reason. PostgreSQL tests new contents
+   * once, but their validity dates are checked at every call.
+   */
   async #tried<T>(
     part: "shown" | "clients",
     read: Result<T, string>,
@@ -258,13 +317,19 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     const refusal = known?.text === text ? known.refusal : await this.options.supervisor.whyRefused(own);
     this.#trials.set(part, { text, refusal });
     if (refusal !== null) return err(`it would not start with the new files: ${refusal}`);
-    // After the trial: with its answer the supervisor has said what is in use.
+    // The dates are checked after the test, because the supervisor's answer to the test also reports what is
+    // in use.
     const { supervisor, clock } = this.options;
     const why = whyWaits(read.value, supervisor.ownTls ?? NO_OWN_TLS, clock.wallMs());
     return why === null ? read : err(why);
   }
 
-  /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */
+  /**
+   * On the primary, sets the replication role's password. This is repeated at each check, because a restore
+   * or a person may bring back an older password.
+   * @returns false if it must be tried again soon: this member is about to be primary, or an unlinked site
+   * still had sessions.
+   */
   async #keepPassword(): Promise<boolean> {
     const { status, consensus, keepPassword, endLinkSessions } = this.options;
     const { verifier } = this;
@@ -272,14 +337,18 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     this.#wasShared ||= isShared;
     if (verifier === null || !reigns(this.options)) return true;
     if (status()?.postgres.kind !== "primary") return false;
-    // A site that was unlinked must not get the next verifier with the last of its WAL.
+    // The sessions of a site that was unlinked are terminated first, so that the site does not receive the
+    // new verifier with its last WAL.
     if (this.#wasShared && consensus.state.link == null && (await endLinkSessions())) return false;
     await keepPassword(verifier);
     this.#wasShared = isShared;
     return true;
   }
 
-  /** @returns whether the cluster state says what this host needs, or cannot say it. */
+  /**
+   * Proposes this host's `asksPassword` and `shows` if the cluster state differs.
+   * @returns true if the state matches already, or cannot hold these fields yet.
+   */
   async #agree(): Promise<boolean> {
     const { consensus, selfId, supervisor } = this.options;
     const change = this.#change;

@@ -1,4 +1,4 @@
-/** What needs attention about the owner's certificate and CAs on one host's PostgreSQL. */
+/** Describes the problems with the custom certificate and client CAs of one host's PostgreSQL. */
 import type { Clients } from "../../cluster/identity/own-files.ts";
 import { FEATURE_LEVEL_OF_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -6,13 +6,19 @@ import { OWN_NOTICE_MS } from "../../decision/identity/decide-renewal.ts";
 
 export interface OwnTlsSituation {
   readonly state: Pick<ClusterState, "featureLevel" | "roleCertificates">;
-  /** This host's file names a certificate or CAs. If it does not, another host's does. */
+  /**
+   * Whether this host's `guacamole.toml` names a custom certificate or custom CAs. If it does not, another
+   * host's file does.
+   */
   readonly isConfigured: boolean;
-  /** Null: not known. Undefined: the supervisor is of an older release. */
+  /**
+   * The custom TLS that PostgreSQL uses. Null if that is not known, and undefined if the supervisor runs an
+   * older release.
+   */
   readonly inUse: OwnTlsInUse | null | undefined;
 }
 
-/** Sentences about the member, as in `CertificatesStatus`. */
+/** Returns one sentence for each problem, for `CertificatesStatus.problems`. */
 export function ownTlsProblems(
   { state, isConfigured, inUse }: OwnTlsSituation,
   wallMs: number,
@@ -52,7 +58,10 @@ export function ownTlsProblems(
   ];
 }
 
-/** Why PostgreSQL refuses clients of the owner's CAs although nobody has revoked their certificates. */
+/**
+ * Returns the problems of the revocation lists that make PostgreSQL refuse clients of the custom CAs,
+ * although nobody has revoked their certificates.
+ */
 export function listProblems({ cover }: Clients, wallMs: number): readonly string[] {
   if (cover === null) return [];
   const { unlisted, endsAtMs } = cover;

@@ -1,4 +1,7 @@
-/** Whether usable files are to be taken now. PostgreSQL loads them whatever their dates are, and handshakes then fail. */
+/**
+ * Decides by their validity dates whether custom TLS files may be used now. PostgreSQL loads the files
+ * whatever their dates are, and the handshakes then fail.
+ */
 import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 
@@ -10,7 +13,10 @@ function endOf({ endsAtMs, path }: Pick<NonNullable<OwnTlsInUse["shown"]>, "ends
   return Math.min(endsAtMs, path?.intermediatesEndAtMs ?? endsAtMs);
 }
 
-/** Null: it is to be taken. An expired one is, unless that in use is still valid. */
+/**
+ * Returns why the new server certificate must not be used now, or null if it may. An expired certificate is
+ * refused only while the custom certificate in use is still valid.
+ */
 export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: number): string | null {
   const subject = "a certificate in certificate-file";
   if (next.path.startsAtMs > wallMs) return `${subject} ${onlyFrom(next.path.startsAtMs)}`;
@@ -18,7 +24,11 @@ export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: numbe
   return isWorse ? `${subject} expired at ${instant(endOf(next))}: replace it` : null;
 }
 
-/** The same for revocation lists. OpenSSL needs one valid list of each CA. */
+/**
+ * Returns why the new client CAs must not be used now because of the dates of their revocation lists, or null
+ * if they may. OpenSSL needs one valid list of each CA. Expired lists are refused only while the lists in use
+ * are still valid.
+ */
 export function whyClientsWait({ cover }: Clients, inUse: OwnTlsInUse, wallMs: number): string | null {
   if (cover === null) return null;
   const subject = "a revocation list in client-crl-file";

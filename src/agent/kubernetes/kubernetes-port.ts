@@ -1,4 +1,4 @@
-/** Single objects in Kubernetes, as the loops read and replace them. */
+/** The interface through which the loops read and replace single Kubernetes objects. */
 import type { Result } from "../../base/result.ts";
 
 export interface KubernetesObject {
@@ -16,9 +16,9 @@ export interface KubernetesObject {
 }
 
 export interface KubernetesFailure {
-  /** Null: there was no answer. */
+  /** The HTTP status, or null if there was no answer. */
   readonly status: number | null;
-  /** A clause. */
+  /** The reason, as a clause that can be embedded in a sentence. */
   readonly why: string;
 }
 
@@ -26,11 +26,11 @@ export type Answered = Promise<Result<KubernetesObject, KubernetesFailure>>;
 
 export interface KubernetesApi {
   get(kind: KubernetesObject["kind"], name: string): Answered;
-  /** Fails with 409 if the object has changed since it was read. */
+  /** Replaces the object. It fails with status 409 if the object has changed since it was read. */
   replace(object: KubernetesObject): Answered;
 }
 
-/** What a person can do about it. */
+/** Returns the remedy for a failed request. */
 export function hintOn({ status }: KubernetesFailure): string {
   if (status === 404)
     return "'helm upgrade' creates it again. A tool that deploys the chart must not leave out EndpointSlices.";

@@ -1,4 +1,7 @@
-/** On the leader: keeps the EndpointSlice of one Service. It writes at once when its members change, and looks now and then. */
+/**
+ * A loop on the Raft leader that maintains the EndpointSlice of one Service. It writes immediately when the
+ * desired endpoints change, and also checks the slice at an interval.
+ */
 
 import type { KubernetesTrouble } from "../../cluster/kubernetes/pod.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -19,20 +22,26 @@ export interface ServiceLoopOptions extends OwnMember {
   readonly api: KubernetesApi;
   readonly services: Services;
   readonly role: ServiceRole;
-  /** The name of the one that it keeps. */
+  /** The name of the Service that this loop maintains. */
   readonly service: string;
 }
 
-/** Somebody else may change the slice. */
+/** The slice is checked regularly because somebody else may change it. */
 const LOOK_MS = 5_000;
 const RETRY_MS = 1_000;
-/** An API server restarts, or a request is lost. */
+/**
+ * The number of consecutive failures that are not reported, because an API server may restart or a request
+ * may be lost.
+ */
 const FAILURES_UNTOLD = 2;
 const UNSEEN: Slice = { stamp: null, endpoints: [] };
 
 export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoop {
   readonly name = `service-${this.options.service}`;
-  /** As Kubernetes last showed it to this leader. Null: it has not. */
+  /**
+   * The slice as this leader last read or wrote it. Null if it has not read the slice yet, or the slice does
+   * not exist.
+   */
   #seen: Slice | null = null;
   #failures = 0;
   #problem: { readonly why: string; readonly hint: string } | null = null;
@@ -60,7 +69,10 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
         ];
   }
 
-  /** Its name, unless this is the standbys' Service, or the slice was last seen with its address. */
+  /**
+   * Returns the primary's name if the Service may not point to the primary. Returns null for the standbys'
+   * Service, without a primary, or if the slice was last seen with the primary's address.
+   */
   #missedPrimary(): string | null {
     const { state, observations } = this.#view();
     if (this.options.role !== "primary" || state.reign === null) return null;
@@ -83,7 +95,8 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     const found = await this.options.api.get("EndpointSlice", this.options.service);
     if (!found.ok) return this.#refused(found.error);
     this.#seen = readSlice(found.value);
-    // Decided after the read, so that the view is at least as new as the slice's, or the term shows that it is not.
+    // The decision is made after the read. So this member's view is at least as new as the slice, or else the
+    // slice's term shows that it is not.
     if (!leads(this.options)) return 0;
     const decision = decideSlice(this.#view(), this.options.role, this.#seen);
     if (decision.reason === "other-cluster" || decision.reason === "newer-leader") {
@@ -92,7 +105,8 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
         decision.reason === "other-cluster"
           ? `it belongs to another cluster, whose member ${decision.writer} wrote it`
           : "a newer Raft leader has written it";
-      // A leader that was replaced learns of it within this time.
+      // The first failures are not reported. A leader that was replaced learns of its replacement within that
+      // time, and so raises no warning.
       return this.#failed(why, `Each cluster needs its own Services. If the other one is gone: '${forget}'.`);
     }
     if (decision.reason === "differs") {

@@ -1,15 +1,18 @@
-/** An EndpointSlice as Kubernetes has it, and as the decision sees it. */
+/** Converts between a Kubernetes EndpointSlice and the `Slice` that `decideSlice` works with. */
 
 import type { Slice } from "../../decision/kubernetes/decide-slice.ts";
 import type { KubernetesObject } from "./kubernetes-port.ts";
 
-/** Without it a slice counts as not written yet. */
+/** The annotation with the cluster's id. A slice without it is treated as never written. */
 const CLUSTER_ANNOTATION = "guacamole/cluster";
 
-/** Their names. Null: there is none. */
+/** The names of the chart's Services. A name is null if there is no such Service. */
 export type Services = { readonly primaryService: string | null; readonly standbyService: string | null };
 
-/** Frees the Services for another cluster. */
+/**
+ * Returns the `kubectl` command that removes the cluster's annotation, which frees the Services for another
+ * cluster.
+ */
 export function forgetCommand(
   { primaryService, standbyService }: Services,
   { metadata }: KubernetesObject,
@@ -31,7 +34,10 @@ export function readSlice({ metadata: { annotations = {} }, endpoints }: Kuberne
   };
 }
 
-/** The ports, the labels and all else stay the chart's. */
+/**
+ * Returns the object with new endpoints and annotations. Its ports, labels and all other fields stay as the
+ * chart set them.
+ */
 export function withSlice(object: KubernetesObject, { stamp, endpoints }: Slice): KubernetesObject {
   const { metadata } = object;
   const annotations = {

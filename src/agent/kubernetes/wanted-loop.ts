@@ -1,4 +1,8 @@
-/** On the leader: applies the chart's spec once for each change of it after the first start, and removes the members that the chart no longer wants. */
+/**
+ * A loop on the Raft leader that enforces the desired state in the Helm chart's Secret. Once the cluster has
+ * data, it applies the chart's spec once for each change of that spec. It also removes the members that the
+ * chart no longer asks for.
+ */
 
 import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -23,13 +27,13 @@ import {
 export interface WantedLoopOptions extends OwnMember {
   readonly api: KubernetesApi;
   readonly secretName: string;
-  /** Sends a request to this member's own API. */
+  /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "POST" | "PUT" | "DELETE",
     path: string,
     body: object,
   ) => Promise<Result<unknown, Refusal>>;
-  /** What a spec file asks of this cluster. The error says what is wrong with it. */
+  /** Parses a spec file and returns the part for this cluster. The error says what is wrong with the file. */
   readonly readSpec: (text: string, cluster: string) => Promise<Result<ChartSpec, string>>;
 }
 
@@ -42,10 +46,17 @@ type Refusal = { readonly status: number; readonly why: string };
 type Trouble = Omit<KubernetesTrouble, "about">;
 
 const LOOK_MS = 5_000;
-/** Pods that are to go wait for it. */
+/**
+ * The shorter interval while the cluster is scaling down, because the surplus pods wait for the removal of
+ * their members.
+ */
 const SHRINKING_MS = 500;
-/** A refused spec may have started PostgreSQL for a trial, and has an entry in the audit trail. */
+/**
+ * A refused spec is retried rarely, because each attempt may start a PostgreSQL to test the settings, and
+ * adds an entry to the audit trail.
+ */
 const SPEC_RETRY_MS = 60_000;
+/** The annotation that lists the sections of the spec that was applied last. */
 const SECTIONS_ANNOTATION = "guacamole/sections";
 
 export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop {
@@ -53,7 +64,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
   readonly retryMs = LOOK_MS;
   #troubles: readonly Trouble[] = [];
   #wasUnread = false;
-  /** Sections that were applied, and that the Secret may not name yet. */
+  /** The sections that were applied, but that could not be recorded in the Secret's annotation yet. */
   #unnoted: readonly string[] = [];
   #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
 
@@ -132,10 +143,13 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     }
   }
 
-  /** The note on the Secret is conditional, so it never covers a spec that came meanwhile. */
+  /**
+   * Applies the chart's spec unless the Secret is annotated as applied, and returns the problem if there is
+   * one. The annotation is written conditionally, so it never covers a newer spec that arrived meanwhile.
+   */
   async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
     const { consensus, clock, log } = this.options;
-    // Until then the founder applies it, like a spec file.
+    // Until the cluster has data, the `Founder` applies the chart's spec like a spec file.
     if (consensus.state.systemIdentifier === null) return null;
     const text = textIn(secret, "spec.yaml");
     const { metadata } = secret;
@@ -143,7 +157,8 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     if (text === null && former.length === 0) return null;
     const mark = appliedMarkOf(consensus.state.clusterId, secret);
     if (metadata.annotations?.[APPLIED_ANNOTATION] === mark && this.#unnoted.length === 0) return null;
-    // Some specs need a primary.
+    // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
+    // once a primary is promoted.
     const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
     if (this.#refused?.attempt === attempt && clock.nowMs() < this.#refused.untilMs)
       return this.#refused.trouble;
@@ -180,7 +195,11 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     });
   }
 
-  /** @param former sections of the spec before; those that have left get their defaults. @returns the sections of this one. */
+  /**
+   * Sends the spec to `PUT /v1/spec`. Sections that the previous spec had and this one lacks are reset to
+   * their defaults.
+   * @returns the names of this spec's sections, except for `members`.
+   */
   async #put(text: string | null, former: readonly string[]): Promise<Result<readonly string[], Refusal>> {
     const { consensus, readSpec } = this.options;
     const read =
@@ -196,11 +215,13 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const path = `/v1/spec?declare=true&keepArchive=true${hasPasswords ? "&passwords=true" : ""}${ofFiles}`;
     const applied = await this.options.asOwner("PUT", path, body);
     if (!applied.ok) return applied;
-    // Nobody else reads the answer, which names the protections that end.
+    // The answer's notices name the protections that the spec turns off. They are logged because nobody else
+    // reads the answer.
     const notices = isRecord(applied.value) ? applied.value["notices"] : [];
     if (Array.isArray(notices) && notices.length > 0)
       this.options.log.warn("kubernetes.spec-notices", { why: notices.join(" ") });
-    // Tags have no default to return to: they may come from the pods' variables.
+    // The members' tags have no default to return to, because they may come from the pods' environment
+    // variables.
     return ok(Object.keys(sections).filter((key) => key !== "members"));
   }
 
@@ -212,7 +233,10 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
   }
 }
 
-/** A pod that comes back with the volume of a removed member ends at once, so it cannot say that itself. */
+/**
+ * Returns a problem for each desired pod whose member was removed. A pod that starts with the volume of a
+ * removed member exits immediately, so it cannot report that itself.
+ */
 function describeRemoved(
   { members, removed = [] }: ClusterState,
   wanted: WantedPods,

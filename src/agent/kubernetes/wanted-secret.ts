@@ -1,4 +1,7 @@
-/** The Secret in which the chart says what it wants of the cluster. */
+/**
+ * Reads and annotates the Secret in which the Helm chart stores the desired state of the cluster: its spec
+ * and its number of members.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -8,16 +11,22 @@ import { shortened } from "../../base/shortened.ts";
 import type { SpecVerdict, WantedPods } from "../../cluster/kubernetes/pod.ts";
 import type { KubernetesApi, KubernetesObject } from "./kubernetes-port.ts";
 
-/** Fewer cannot fail over, so a smaller number is a mistake, and removes nobody. */
+/**
+ * A cluster of fewer pods cannot fail over, so a smaller number is treated as a mistake and removes no
+ * member.
+ */
 const PODS_MIN = 3;
 
-/** Null: it has no such key. */
+/** Returns the decoded value of one key of a Secret, or null if the Secret has no such key. */
 export function textIn({ data }: KubernetesObject, key: string): string | null {
   const encoded = data?.[key];
   return encoded === undefined ? null : Buffer.from(encoded, "base64").toString();
 }
 
-/** Null: it says nothing of them. The error is a clause. */
+/**
+ * Returns the pods that the chart asks for, or null if the Secret does not specify them. The error is a
+ * clause that can be embedded in a sentence.
+ */
 export function wantedPodsIn(secret: KubernetesObject): Result<WantedPods | null, string> {
   const [prefix, count] = ["stateful-set", "members"].map((key) => textIn(secret, key)?.trim());
   if (prefix === undefined || count === undefined) return ok(null);
@@ -26,19 +35,25 @@ export function wantedPodsIn(secret: KubernetesObject): Result<WantedPods | null
     : err(`'members' must be a number from ${PODS_MIN} to 99`);
 }
 
-/** It has `appliedMarkOf` the spec that was applied last. */
+/** The annotation with the hash (`appliedMarkOf`) of the spec that was applied last. */
 export const APPLIED_ANNOTATION = "guacamole/applied";
-/** It has the id of that cluster. A leader of 0.4.0 does not write it. */
+/**
+ * The annotation with the id of the cluster to which the spec was applied. A leader of release 0.4.0 does not
+ * write it.
+ */
 export const APPLIED_TO_ANNOTATION = "guacamole/applied-to";
-/** It has what has become of a spec that is not applied. */
+/** The annotation with the members' verdict on a spec that has not been applied. */
 export const VERDICT_ANNOTATION = "guacamole/verdict";
 
-/** A recovered cluster has another id, and so gets the spec again. */
+/**
+ * Hashes the Secret's spec together with a cluster's id. A recovered cluster has a new id, so the spec is
+ * applied to it again.
+ */
 export function appliedMarkOf(clusterId: string, secret: KubernetesObject): string {
   return Bun.CryptoHasher.hash("sha256", `${clusterId}\n${textIn(secret, "spec.yaml")}`, "hex");
 }
 
-/** Null: there is none about the spec that the Secret has now. */
+/** Returns the members' verdict, or null if there is none for the spec that the Secret contains now. */
 export function verdictIn(secret: KubernetesObject): SpecVerdict | null {
   const noted = secret.metadata.annotations?.[VERDICT_ANNOTATION] ?? "";
   const { spec, atMs, refusal } = jsonObjectIn<Record<string, unknown>>(noted) ?? {};
@@ -46,7 +61,10 @@ export function verdictIn(secret: KubernetesObject): SpecVerdict | null {
   return { atMs, refusal: typeof refusal === "string" ? refusal : null };
 }
 
-/** The write is conditional, so it never covers a spec that came meanwhile. */
+/**
+ * Writes a verdict into the Secret's annotation. The write is conditional, so the verdict never covers a
+ * newer spec that arrived meanwhile.
+ */
 export async function noteVerdict(
   { api, clock, log }: { readonly api: KubernetesApi; readonly clock: Clock; readonly log: Log },
   secret: KubernetesObject,

@@ -4,7 +4,10 @@ import { type PiecePlace, READ_UPGRADED } from "../../cluster/major-upgrade/call
 import { ask as askSupervisor } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 
-/** Brings the supervisor each piece that it wants from the primary's host. Resolves when it wants none for a moment. */
+/**
+ * Fetches each piece of the upgraded data that a standby's supervisor requests from the primary's host, and
+ * delivers it. Resolves when the supervisor has requested no piece for a moment.
+ */
 export async function feedUpgrade(
   supervisor: SupervisorPort,
   ask: Ask,

@@ -1,6 +1,8 @@
 /**
- * Reports this host's new addresses to the cluster, which others use to find the member. After a move it still reaches the others, and
- * they answer over its own connection. If the leader has moved too, neither finds the other: then somebody in between reports for it.
+ * Reports this host's new addresses to the cluster, because the other members use them to find this member. A
+ * member that has moved can still reach the others, and they answer over the connection that it opened. If
+ * the leader has moved too, neither finds the other. Then a third member, which is connected to both, reports
+ * the addresses on this member's behalf.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -11,20 +13,28 @@ import { type OwnMember, type Proposer, propose } from "../own-member.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-/** A proposal that a change of the leader swallowed is made again: it says the same. */
+/**
+ * A short deadline is safe: a proposal that is lost in a change of the leader is repeated, and the repetition
+ * has the same contents.
+ */
 const DEADLINE_MS = 3_000;
 const RETRY_MS = 1_000;
 
 /** Asks another member to report the caller's addresses. */
 export const REPORT_METHOD = "report-addresses";
 
-/** A report of this host from before a second move can be agreed late, and is then corrected. But two copies of a host must not go on for ever. */
+/**
+ * The most reports that one member process makes. Several may be needed, because a report from before a
+ * second move can be committed late and must then be corrected. The limit keeps two copies of one host from
+ * overwriting each other's addresses for ever.
+ */
 const REPORTS_MAX = 5;
 
 /**
- * Reports the addresses whenever the cluster has others, a few times per start of the process.
+ * Creates the loop that reports this host's addresses whenever the cluster state has different ones, at most
+ * `REPORTS_MAX` times per process.
  *
- * @param named gives this host's addresses, from those that the cluster has.
+ * @param named returns this host's current addresses, given those in the cluster state.
  */
 export function addressLoop(self: OwnMember, named: (known: MemberAddresses) => MemberAddresses): SideLoop {
   const { selfId: memberId, consensus, log } = self;
@@ -41,7 +51,8 @@ export function addressLoop(self: OwnMember, named: (known: MemberAddresses) => 
     const addresses = due();
     if (addresses === null) return { until: () => due() !== null };
     if (consensus.raft.leaderId === null) {
-      // Whoever can be reached and has a leader reports them. Others refuse, and are asked again later.
+      // Any reachable member that knows a leader reports the addresses for this one. Members without a leader
+      // refuse, and are asked again later.
       await Promise.allSettled([consensus.call(null, REPORT_METHOD, addresses, DEADLINE_MS)]);
       return RETRY_MS;
     }
@@ -53,7 +64,10 @@ export function addressLoop(self: OwnMember, named: (known: MemberAddresses) => 
   return { name: "addresses", retryMs: RETRY_MS, atStop: "leave", turn };
 }
 
-/** Tries once to have the addresses agreed, in the name of that member. @throws {Error} if they were not. */
+/**
+ * Makes one attempt to commit a member's addresses, in the name of that member.
+ * @throws {Error} if the proposal was not applied.
+ */
 export async function proposeMove(self: Proposer, id: MemberId, addresses: MemberAddresses): Promise<void> {
   const { kind } = await propose(
     self,

@@ -1,4 +1,8 @@
-/** The member's part of an orderly end: it tells the cluster, hands over, and says what the supervisor is to wait for. */
+/**
+ * The member's part in the orderly shutdown of its host or pod (`guacamole shutdown`). The member announces
+ * the shutdown in its status, starts a switchover if it is the primary, and reports to the supervisor what
+ * the shutdown must still wait for.
+ */
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
@@ -13,19 +17,22 @@ import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
 export interface EndingLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   readonly ask: Ask;
-  /** The member's status has changed. */
+  /** Called when this loop's part of the member's status has changed. */
   readonly onNews: () => void;
-  /** As its service manager would in a moment. */
+  /** Stops the member process, as its service manager would do a moment later. */
   readonly endMember: () => void;
 }
 
+/** What the loop remembers between its iterations about the current shutdown. */
 type Remembered = Omit<EndingView, "snapshot" | "ending">;
 
 const TURN_MS = 200;
 const RETRY_MS = 1_000;
 const PROPOSAL_MS = 5_000;
 
-/** It rests until the supervisor speaks of an end. */
+/**
+ * Follows a shutdown that the supervisor carries out. The loop is idle until the supervisor announces one.
+ */
 export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop {
   readonly name = "ending";
   readonly retryMs = RETRY_MS;
@@ -45,7 +52,8 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
   }
 
   reports() {
-    // Readers go elsewhere, also those of members that know no `ending`.
+    // `isNoLoadBalance` sends read traffic elsewhere, also through members of older releases that do not know
+    // the field `ending`.
     return this.#ending === null
       ? {}
       : ({ ending: { step: this.#ending.step }, isNoLoadBalance: true } as const);
@@ -88,7 +96,8 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
     if (decision.kind === "wait") return { awaited: decision.why };
     if (decision.kind === "go-on") return decision.why === null ? {} : { whyNoHandOver: decision.why };
     this.#isProposing = true;
-    // Beside the turns: a hook may take longer than the supervisor waits for a silent member.
+    // The switchover is started outside the loop's iterations, because the `before-switchover` hook may take
+    // longer than the supervisor waits for an unresponsive member.
     void this.driver.guard(this.#handOver(decision)).finally(() => {
       this.#isProposing = false;
     });
@@ -103,7 +112,7 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
     this.#remembered = { ...remembered, attempts: remembered.attempts + 1 };
     if (status()?.hooks?.guardsSwitchover === true) {
       const asked = await this.options.ask(selfId, BEFORE_SWITCHOVER, { to: target.name });
-      // The end was cancelled meanwhile.
+      // The shutdown was cancelled while the hook ran.
       if (this.#ending === null) return;
       const refusal = asked.ok ? asked.value : asked.error;
       this.#remembered = { ...this.#remember(), refusal };
@@ -111,10 +120,10 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
     }
     const change: Change = {
       ...{ kind: "begin-switchover", targetId: target.id, operationId: newId(), epoch: reign.epoch },
-      // Below that level no pooler runs.
+      // Below feature level 6 no pooler runs, so `interrupts` is not needed.
       ...(interrupts && featureLevel >= 6 ? { interrupts } : {}),
     };
-    // Somebody on this host has asked for it, so it belongs in the audit trail.
+    // Somebody on this host has requested the shutdown, so the switchover belongs in the audit trail.
     const asked = {
       address: null,
       request: "guacamole shutdown",

@@ -1,4 +1,7 @@
-/** What a member has the cluster remember of its host, and of what it has seen. */
+/**
+ * Functions with which a member records facts about its host, and findings of its checks, in the cluster
+ * state.
+ */
 import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
@@ -6,10 +9,13 @@ import { memberName } from "../../cluster/state.ts";
 import { type OwnMember, propose } from "../own-member.ts";
 
 const DEADLINE_MS = 30_000;
-/** Short, because a member that stops waits for it. */
+/** The deadline of `record`. It is short, because a member that is stopping waits for the proposal. */
 export const CONSENSUS_DEADLINE_MS = 2_000;
 
-/** Where it cannot be agreed on, the member's own log has it. */
+/**
+ * Records a fact in the cluster state, if all members understand the command. If the proposal fails, a
+ * warning goes to the member's own log.
+ */
 export async function noteForRecord(
   self: OwnMember,
   change: Extract<
@@ -26,14 +32,20 @@ export async function noteForRecord(
   }
 }
 
-/** A removed member has said so. It tells all members, and the first proposal counts. */
+/**
+ * Records that a removed member has reported the erasure of the cluster's secrets. The removed member reports
+ * that to all members, and only the first proposal has an effect.
+ */
 export async function noteErased(self: OwnMember, memberId: MemberId): Promise<null> {
   const isNews = self.consensus.state.removed?.some(({ id, isErased }) => id === memberId && !isErased);
   if (isNews === true) await noteForRecord(self, { kind: "note-erased", memberId });
   return null;
 }
 
-/** Says what a member's clone is made from: in the log, and in that of the operation that waits for it. */
+/**
+ * Logs from which source this member is cloned: in the member's log, and in the log of a reinitialization
+ * that waits for the clone.
+ */
 export function noteCloning(self: OwnMember, words: string): void {
   const { selfId, consensus, log } = self;
   const message = `${memberName(consensus.state, selfId)} ${words}`;
@@ -43,12 +55,19 @@ export function noteCloning(self: OwnMember, words: string): void {
       void proposeFound(self, { kind: "progress-operation", operationId, phase, message });
 }
 
-/** For what a look at the primary's catalogs has found. Never rejects: where it cannot be agreed on now, the next look finds it again. */
+/**
+ * Proposes a change that a periodic check has found, such as a check of the primary's catalogs. Never
+ * rejects: if the change cannot be committed now, the next check finds it again.
+ */
 export async function proposeFound(self: OwnMember, change: Change): Promise<void> {
   await propose(self, change, DEADLINE_MS).catch((error: unknown) => warn(self, change, String(error)));
 }
 
-/** @returns whether it is known to be in the log. If not, a later look finds the same again. */
+/**
+ * Proposes a change with a short deadline, and logs a failure.
+ * @returns whether the change is known to have been applied. If not, a later check finds the same change
+ * again.
+ */
 export async function record(self: OwnMember, change: Change): Promise<boolean> {
   const result = await propose(self, change, CONSENSUS_DEADLINE_MS);
   if (result.kind === "applied" && result.outcome.ok) return true;

@@ -1,4 +1,7 @@
-/** Brings notifications to one receiver: one at a time, in order, and each again until it is accepted. Nothing waits for it. */
+/**
+ * Delivers notifications to one receiver, one at a time and in order. Each is retried until the receiver
+ * accepts it. No other work waits for this loop.
+ */
 
 import type { ReceiverStatus } from "../../cluster/monitoring/receivers.ts";
 import type { OwnMember } from "../own-member.ts";
@@ -14,7 +17,7 @@ export interface DeliveryLoopOptions extends OwnMember {
   readonly majority: MajorityWatch;
 }
 
-/** From then on `status` has a warning. */
+/** Once deliveries have been failing for this long, `guacamole status` shows a warning. */
 const FAILING_LONG_MS = 60_000;
 
 export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideLoop {
@@ -49,6 +52,10 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
     return 0;
   }
 
+  /**
+   * Returns the next notification about this member's loss of the Raft leader, or null. These are sent before
+   * the cluster's events.
+   */
   #ownDue(): Due | null {
     const { receiver, majority } = this.options;
     const notification = majority.waitingFor(receiver.id);

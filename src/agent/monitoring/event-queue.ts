@@ -1,4 +1,7 @@
-/** The cluster's events that one receiver has not got yet. Its position is in the cluster state, so any member can go on from there. */
+/**
+ * The queue of cluster events that one receiver of notifications has not received yet. The receiver's
+ * position (the id of the last handled event) is in the cluster state, so any member can continue from there.
+ */
 
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
@@ -8,24 +11,30 @@ import { CONSENSUS_DEADLINE_MS, record } from "../members/note-for-record.ts";
 import { type OwnMember, snapshotOf } from "../own-member.ts";
 import type { Wording } from "./receiver.ts";
 
-/** A notification, and what to do once it is accepted. */
+/** A notification that is waiting to be sent, and the callback to run once the receiver has accepted it. */
 export interface Due {
   readonly notification: Notification;
   readonly noteSent: () => Promise<void> | void;
 }
 
 const EVENTS_AT_ONCE = 500;
-/** Events that are not sent are not worth an entry in the log, until the position could be among those that are removed. */
+/**
+ * Events that are skipped instead of sent are not worth a Raft log entry each. The position is recorded only
+ * after more than this number of them, before it could point to events that have expired from the history.
+ */
 const PASSED_OVER_MAX = 1_000;
 
 export class EventQueue {
   readonly #self: OwnMember;
   readonly #receiverId: string;
   readonly #wording: Wording;
-  /** The last event that this member has sent, and the last that it has sent or passed over. */
+  /**
+   * `#sentId` is the id of the last event that this member has sent. `#handledId` is the id of the last event
+   * that was sent or skipped.
+   */
   #sentId = 0;
   #handledId = 0;
-  /** At this index of the log nothing was left. */
+  /** The applied Raft index at which the queue was last found empty. */
   #emptyAt: number | null = null;
 
   constructor(self: OwnMember, receiverId: string, wording: Wording) {
@@ -34,7 +43,10 @@ export class EventQueue {
     this.#wording = wording;
   }
 
-  /** Whether `next` has something to do. */
+  /**
+   * Whether `next` may have work: the Raft log has advanced since the queue was last empty, a leader is
+   * known, the feature level allows notifications, and this member is the receiver's sender.
+   */
   get hasWork(): boolean {
     const { appliedIndex, raft, state } = this.#self.consensus;
     if (appliedIndex === this.#emptyAt || raft.leaderId === null || state.featureLevel < NOTIFYING_LEVEL)
@@ -42,10 +54,14 @@ export class EventQueue {
     return isSender(snapshotOf(this.#self), this.#receiverId);
   }
 
-  /** Null: nothing is to be sent now. @throws {Error} if the events cannot be read. */
+  /**
+   * Returns the next notification, or null if nothing is to be sent now.
+   * @throws {Error} if the events cannot be read.
+   */
   async next(): Promise<Due | null> {
     const { consensus } = this.#self;
-    // A member that has been away would send what others have sent meanwhile.
+    // The barrier brings the position up to date. Without it, a member that has been disconnected would
+    // repeat what other members have sent meanwhile.
     if (!this.hasWork || (await consensus.barrier(CONSENSUS_DEADLINE_MS)).kind !== "reached") return null;
     const { appliedIndex, state } = consensus;
     const recordedId = deliveredUpTo(state, this.#receiverId);
@@ -73,6 +89,9 @@ export class EventQueue {
     }
   }
 
+  /**
+   * Creates the notification that replaces events which expired from the history before they were handled.
+   */
   #lost(firstId: number, lastId: number): Due {
     const count = lastId - firstId + 1;
     const message = `up to ${count} notifications were never sent: their events have expired from the cluster's history`;
@@ -100,7 +119,7 @@ export class EventQueue {
     return record(this.#self, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
   }
 
-  /** Where a new receiver begins. */
+  /** Returns the id of the newest event, which is the starting position of a new receiver. */
   async #newestId(): Promise<number> {
     for (let id = 0; ; ) {
       const newest = (await this.#self.consensus.readEvents(id, EVENTS_AT_ONCE)).at(-1);

@@ -1,4 +1,8 @@
-/** A lost majority is in no log, so each member notices it by itself. A file keeps what it has still to send through a restart. */
+/**
+ * Notifies the receivers when this member has no Raft leader, and again when it has one. A lost majority
+ * cannot be written to the Raft log, so each member detects it by itself. A file preserves the unsent
+ * notifications across a restart.
+ */
 
 import { existsSync, readFileSync } from "node:fs";
 import { parseJson } from "../../base/nesting.ts";
@@ -13,6 +17,7 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { Wording } from "./receiver.ts";
 
+/** The contents of the file: the `majority-lost` warning if it is open, and the unsent notifications. */
 interface Kept {
   readonly open: readonly OpenWarning[];
   readonly waiting: readonly { readonly receiverId: string; readonly notification: Notification }[];
@@ -25,7 +30,10 @@ export interface MajorityWatchOptions extends OwnMember {
 }
 
 const LOOK_MS = 1_000;
-/** With more, the oldest are dropped: the newest say how things are. */
+/**
+ * The maximum number of unsent notifications. Beyond it the oldest are dropped, because the newest describe
+ * the current state.
+ */
 const WAITING_MAX = 100;
 
 export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements SideLoop {
@@ -33,7 +41,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
   #kept = this.#read();
   #differsSinceMs: ReadonlyMap<string, number> = new Map();
 
-  /** The oldest that this receiver lacks. Null: none. */
+  /** Returns the oldest notification that this receiver has not accepted yet, or null if there is none. */
   waitingFor(id: string): Notification | null {
     return this.#kept.waiting.find(({ receiverId }) => receiverId === id)?.notification ?? null;
   }
@@ -83,7 +91,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
     try {
       writeWhole(this.options.file, JSON.stringify(kept), 0o600);
     } catch (error) {
-      // It is sent all the same, unless the member restarts first.
+      // The notifications are still sent from memory, unless the member restarts first.
       this.options.log.warn("notify.not-kept", { error: String(error) });
     }
   }

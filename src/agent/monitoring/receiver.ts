@@ -1,3 +1,4 @@
+/** The interface of a receiver of notifications, which is a webhook or the `on-event` hook. */
 import { createHash } from "node:crypto";
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
@@ -5,30 +6,36 @@ import type { ReceiverKind } from "../../cluster/monitoring/receivers.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { FoundWarning } from "../../decision/monitoring/watched-warnings.ts";
 
-/** Which events this host's receivers get, and in which words. */
+/** Selects the events that this host's receivers get, and turns them into notifications. */
 export interface Wording {
   isChosen(event: ClusterEvent): boolean;
   notificationOf(id: string, snapshot: ClusterSnapshot, event: ClusterEvent): Notification;
   describeLostMajority(snapshot: ClusterSnapshot): readonly FoundWarning[];
 }
 
-/** One attempt to deliver a notification. */
+/** The result of one attempt to deliver a notification. */
 export interface Attempt {
   readonly isOk: boolean;
-  /** For the log and for `status`. */
+  /** A description of the result, for the log and for `guacamole status`. */
   readonly detail: string;
-  /** What a web server wrote, only for the admin who tests it: it may quote the request. Absent: nothing. */
+  /**
+   * The body of the web server's response, if there is one. It may quote the request, so only the
+   * administrator who tests the receiver sees it.
+   */
   readonly body?: string;
 }
 
 export interface Receiver {
   readonly id: string;
   readonly kind: ReceiverKind;
-  /** Ends within its time limit, or when `stop` is aborted. Never rejects. */
+  /**
+   * Sends one notification. It returns within the receiver's time limit, or when `stop` is aborted, and never
+   * rejects.
+   */
   send(notification: Notification, stop: AbortSignal): Promise<Attempt>;
 }
 
-/** The same on all hosts that name this URL or program. */
+/** Returns a receiver's id, which is the same on all hosts that configure the same URL or program. */
 export function receiverId(kind: ReceiverKind, place: string): string {
   return `${kind}-${createHash("sha256").update(place).digest("hex").slice(0, 12)}`;
 }

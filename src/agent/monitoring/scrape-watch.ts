@@ -1,10 +1,16 @@
 import type { Clock } from "../../base/clock.ts";
 import type { SideLoop } from "../side-loops.ts";
 
-/** Prometheus takes a series for gone after five minutes, so a scraper comes twice in this time. */
+/**
+ * Prometheus considers a series stale after five minutes, so a working scraper makes at least two requests in
+ * this period.
+ */
 const RECENT_MS = 10 * 60_000;
 
-/** Reports whether something scrapes this member's metrics. A single request may be a person's. */
+/**
+ * Reports whether this member's metrics are scraped regularly. That takes two recent requests, because a
+ * single one may come from a person.
+ */
 export class ScrapeWatch implements SideLoop {
   readonly name = "scrapes";
   readonly #clock: Pick<Clock, "nowMs">;

@@ -1,4 +1,7 @@
-/** On the leader: records warnings as they begin and end, and forgets receivers that no host names. */
+/**
+ * A loop on the Raft leader that records in the cluster state when warnings start and clear. It also deletes
+ * the positions of notification receivers that no host configures.
+ */
 
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
@@ -11,12 +14,15 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface WarningWatchOptions extends OwnMember {
-  /** The warnings that `status` shows, in the API's words. */
+  /** Returns the warnings that `guacamole status` shows, with the API's texts. */
   readonly findWarnings: (snapshot: ClusterSnapshot) => readonly FoundWarning[];
 }
 
 const LOOK_MS = 5_000;
-/** While a warning is about to begin or end: two short troubles must not pass for a long one. */
+/**
+ * The shorter interval while a warning is about to start or clear, so that two short problems are not
+ * mistaken for one long problem.
+ */
 const CLOSE_LOOK_MS = 1_000;
 
 export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideLoop {

@@ -1,4 +1,7 @@
-/** On the primary, while any role has transaction pooling: reads PostgreSQL's log for failed `DEALLOCATE`s, and has them recorded. */
+/**
+ * A side loop that reads PostgreSQL's log for failed `DEALLOCATE`s, which may have lost commits, and records
+ * them in the cluster state. It runs on the primary while any role has transaction pooling.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
@@ -31,69 +34,87 @@ import type { Pause } from "../wakeable-loop.ts";
 export interface LogPosition {
   readonly path: string;
   readonly format: LogFormat;
-  /** The file's first bytes. */
+  /** The file's first bytes in hexadecimal, which distinguish it from another file of the same name. */
   readonly head: string;
   readonly offset: number;
   readonly atMs: number;
 }
 
+/** What one read has found in the log. */
 export interface LogNews {
-  /** Whole lines, of one file each. */
+  /** The new complete lines, with one entry for each file. */
   readonly texts: readonly { readonly text: string; readonly format: LogFormat }[];
   readonly position: LogPosition;
-  /** There was too much, and the older lines were left out. */
+  /** Whether the log had grown too much, so that the older lines were skipped. */
   readonly hasGap: boolean;
-  /** There is no such file. */
+  /** Whether the log file does not exist. */
   readonly isMissing: boolean;
 }
 
 export interface FollowedLog {
-  /** @param from null: from its present end. */
+  /** Reads the lines after a position. @param from null to start at the log's current end. */
   read(from: LogPosition | null, atMs: number): Promise<LogNews>;
-  /** The position outlasts this process. */
+  /** Stores the position in a file, so that it survives this process. */
   keep(position: LogPosition | null): Promise<void>;
   kept(): LogPosition | null;
 }
 
 export interface DeallocateWatchOptions extends OwnMember {
   readonly serverLog: FollowedLog;
-  /** Each rejects if the server does not answer. */
+  /** Reads parameters from the local server. Like `backends`, it rejects if the server does not answer. */
   readonly settings: (names: readonly string[], deadlineMs: number) => Promise<LogSettings>;
   readonly backends: (pids: readonly number[]) => Promise<readonly Backend[]>;
   readonly ask: Ask;
 }
 
-/** Well within the time for which a pooler keeps an idle server connection: only a session that runs tells its role. */
+/**
+ * The interval between reads of the log. It is well within the time for which a pooler keeps an idle server
+ * connection, because the role can be determined only for a session that still runs.
+ */
 const LOOK_MS = 1_000;
-/** A role that goes on failing costs the cluster one entry in so long. */
+/** The shortest interval between two Raft log entries for a role that keeps failing. */
 const RECORD_MS = 10_000;
-/** The position's age bounds the time that a warning names after a crash. */
+/**
+ * The interval at which the log position is stored. After a crash, the age of the stored position bounds the
+ * period that a warning names.
+ */
 const KEEP_MS = 60_000;
-/** The log's settings are read again after so long, and sooner when lines are to be understood by them. */
+/**
+ * The interval at which the log's settings are read again: `idle` normally, and `inUse` when they are needed
+ * to parse lines or may have changed.
+ */
 const SETTINGS_MS = { idle: 300_000, inUse: 3_000 };
-/** The question needs a new login, which takes seconds on a busy primary. */
+/** The query needs a new login, which can take seconds on a busy primary. */
 const DEADLINE_MS = 5_000;
+/** How long it is reported that lines of the log were skipped. */
 const GAP_TOLD_MS = 3_600_000;
 
 export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements SideLoop {
   readonly name = "deallocate";
   readonly atStop = "leave";
   readonly reports = () => ({ unwatched: this.#unwatched });
-  /** Null: the log is not followed. Absent: an earlier process may have left one. */
+  /**
+   * How far the log has been read. Null if the log is not being read. Undefined until the position that an
+   * earlier process may have stored is loaded.
+   */
   #position: LogPosition | null | undefined;
   #keptAtMs = Number.NEGATIVE_INFINITY;
   #settings: LogSettings | null = null;
   #askedAtMs = Number.NEGATIVE_INFINITY;
-  /** When the question was asked whose answer `#settings` is. */
+  /** When the query that returned `#settings` was sent. */
   #settingsAtMs = Number.NEGATIVE_INFINITY;
-  /** The generation of the spec that is in force on this member, and since when this loop knows that. */
+  /**
+   * The generation of the spec that is in effect on this member, and when this loop first saw that
+   * generation.
+   */
   #changed = { generation: 0, atMs: 0 };
   #gapAtMs = Number.NEGATIVE_INFINITY;
   #isMissing = false;
-  /** As they were at the last look. */
+  /** The pooler specs that were in use at the previous read of the log. */
   #specs: readonly PoolerSpec[] = [];
-  /** By role: the failures that the cluster state lacks, and when it last got some. */
+  /** The failures that are not in the cluster state yet, by role. */
   readonly #owed = new Map<string | null, PooledFailure>();
+  /** When a failure of each role was last recorded in the cluster state. */
   readonly #recordedAtMs = new Map<string | null, number>();
 
   get #unwatched(): string | null {
@@ -113,7 +134,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     return this.#canRecord && reigns(this.options) && poolsTransactions(snapshotOf(this.options));
   }
 
-  /** A former primary reads the rest of its log, also when its host comes back much later. */
+  /** A former primary also has work: it reads the rest of its log, even if its host comes back much later. */
   get #hasWork(): boolean {
     return this.#isWanted || this.#owed.size > 0 || (this.#canRecord && this.#position !== null);
   }
@@ -130,7 +151,8 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
       if (news.hasGap) this.#gapAtMs = clock.nowMs();
       const signed = news.texts.filter(({ text, format }) => hasSigns(text, format));
       await this.#readSettings(signed.length > 0);
-      // Only the prefix tells PostgreSQL's lines from a client's text, so the position stays until it is known.
+      // Only `log_line_prefix` distinguishes PostgreSQL's lines from a client's text, so the position does
+      // not advance until the prefix is known.
       if (signed.length > 0 && this.#settings === null) return SETTINGS_MS.inUse;
       await this.#look(signed, from?.atMs ?? news.position.atMs);
       this.#specs = isWanted ? specs : [];
@@ -138,7 +160,8 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
       if (from === null || !isWanted) this.#keptAtMs = Number.NEGATIVE_INFINITY;
     }
     await this.#record();
-    // Until the cluster state has them, a later process must find the failures again.
+    // The position is not stored while failures are missing from the cluster state, so that a later process
+    // finds them again.
     if (this.#owed.size === 0 && clock.nowMs() - this.#keptAtMs >= KEEP_MS) {
       this.#keptAtMs = clock.nowMs();
       await serverLog.keep(this.#position);
@@ -170,7 +193,8 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
 
   async #readSettings(isInUse: boolean): Promise<void> {
     const { settings, status, clock } = this.options;
-    // A busy member may apply a change long after it was committed.
+    // The generation is taken from the member's status, because a busy member may apply a change long after
+    // it was committed.
     const [generation, nowMs] = [status()?.spec?.generation ?? 0, clock.nowMs()];
     if (generation !== this.#changed.generation) this.#changed = { generation, atMs: nowMs };
     // PostgreSQL gets a changed parameter a moment after this loop has seen the change.
@@ -201,7 +225,10 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     }
   }
 
-  /** A pooler that does not answer does not hold the move up: each moment costs commits. */
+  /**
+   * Decides whether the failure moves its role to session pooling. A pooler that does not answer does not
+   * prevent the move, because any delay may lose more commits.
+   */
   async #decide({
     mayMove,
     ...failure

@@ -1,4 +1,10 @@
-/** Carries out `drain-poolers`: before this member's PostgreSQL stops, every pooler leaves it. */
+/**
+ * Executes the action `drain-poolers`: before this member's PostgreSQL stops, every pooler stops using it.
+ *
+ * For a primary, the poolers pause and their running transactions are waited for. For a standby, they route
+ * readers to another server. If transactions outlast two pauses and the action allows it, the operation is
+ * failed instead of the transactions.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -22,30 +28,43 @@ export type Drain = Extract<Action, { readonly kind: "drain-poolers" }>;
 
 export interface DrainParts extends Omit<OwnMember, "status"> {
   readonly ask: Ask;
-  /** Those of these processes of this member's PostgreSQL that have no transaction. */
+  /** Returns those of `pids` that have no open transaction on this member's PostgreSQL. */
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
 }
 
-/** The server connections that clients of one pooler still have. */
+/** The server connections that are still assigned to clients of one pooler. */
 interface Held {
   readonly running: readonly HoldUp[];
-  /** PostgreSQL knows no transaction of these. Up to 1.25.2 PgBouncer never takes a connection back after a failed `COPY`. */
+  /**
+   * The connections for which PostgreSQL shows no transaction. Up to 1.25.2, PgBouncer never takes a
+   * connection back from a client after a failed `COPY`.
+   */
   readonly idle: readonly HoldUp[];
 }
 
-/** Each attempt holds all clients, so there are few. Between two, the clients that were held catch up. */
+/**
+ * There are few attempts, because each attempt makes all clients wait. Between two attempts, the clients that
+ * had to wait catch up.
+ */
 const ATTEMPTS = 2;
 const BETWEEN_MS = 1_000;
-/** Every other pooler stays paused while one does not answer. */
+/**
+ * The extra time that a pooler gets for its answer. It is short, because all other poolers stay paused while
+ * one does not answer.
+ */
 const ANSWER_MS = 1_000;
-/** PostgreSQL is asked so often. A query that was on its way to the server at the pause has arrived by then. */
+/**
+ * The interval at which PostgreSQL is asked which sessions are idle. A query that was on its way to the
+ * server when the pause started has arrived by then.
+ */
 const LOOK_MS = 500;
 const PROPOSAL_MS = 5_000;
 
 /**
- * Resolves when the server may stop, or when the operation has been given up: the plan is decided again before the stop.
+ * Drains all poolers. Resolves when the server may stop, or when the operation has been aborted. The caller
+ * need not distinguish the two, because the plan is decided again before the stop.
  *
- * @throws {Error} if it could not be given up.
+ * @throws {Error} if the operation could not be aborted.
  */
 export async function drainPoolers(
   parts: DrainParts,
@@ -83,7 +102,7 @@ function poolersOf({ consensus }: DrainParts): readonly MemberId[] {
     .map(([id]) => id);
 }
 
-/** Waits until nothing runs through one pooler, or the time is over. */
+/** Waits until no transaction runs through one pooler, or until the request's time is over. */
 async function drainOne(
   parts: DrainParts,
   poolerId: MemberId,
@@ -95,7 +114,7 @@ async function drainOne(
   const linksAfter = (withinMs: number) => askPooler(parts, poolerId, { ...request, withinMs });
   for (;;) {
     let links = await linksAfter(Math.min(LOOK_MS, leftMs()));
-    // A pooler that is slow to pause gets all of the time.
+    // A pooler that is slow to pause gets all of the remaining time.
     if (!links.ok && leftMs() > 0) links = await linksAfter(leftMs());
     if (!links.ok) return links;
     if (links.value.length === 0) return ok({ running: [], idle: [] });
@@ -107,13 +126,17 @@ async function drainOne(
       });
     const running = links.value.filter(({ pid }) => !idle.includes(pid));
     if (running.length > 0 && leftMs() > 0) continue;
-    // A transaction that has ended since PgBouncer answered has given its connection back.
+    // The pooler is asked again, because a session may be idle only because its transaction ended after
+    // PgBouncer answered. Such a client has given its connection back.
     const kept = idle.length === 0 ? ok([]) : await linksAfter(0);
     return kept.ok ? ok({ running, idle: kept.value.filter(({ pid }) => idle.includes(pid)) }) : kept;
   }
 }
 
-/** A pooler that does not answer holds nothing up: its host may be gone. */
+/**
+ * Asks one pooler to drain, and returns the transactions that still run. A pooler that does not answer gives
+ * an error but does not block the stop, because its host may be gone.
+ */
 async function askPooler(
   { selfId, consensus, ask, clock }: DrainParts,
   poolerId: MemberId,
@@ -135,7 +158,7 @@ async function askPooler(
   );
 }
 
-/** The stop does not wait for it. */
+/** Logs a problem of the drain, and adds it to the operation's log. The stop does not wait for that entry. */
 function note(parts: DrainParts, message: string): void {
   const { selfId, consensus, log } = parts;
   log.warn("pooler.not-drained", { message });

@@ -1,12 +1,15 @@
-/** On a host whose file has no `[pooler]`: ends the pooler that an earlier file has asked for, and then rests for ever. */
+/**
+ * On a host whose configuration file has no `[pooler]`, this side loop removes a pooler that is left over
+ * from an earlier configuration. After that the loop is idle for ever.
+ */
 import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
 import { FOR_EVER } from "../wakeable-loop.ts";
 
-/** The loop for that. */
+/** Returns the side loop that asks the supervisor once to stop and remove the pooler. */
 export function endLeftPooler(supervisor: SupervisorPort): SideLoop {
   const turn = async () => {
-    // A supervisor of an older release refuses this, and has no pooler.
+    // A refusal is ignored: a supervisor of an older release refuses this request, and has no pooler.
     await supervisor.request({ kind: "end-pooler" });
     return FOR_EVER;
   };

@@ -1,4 +1,7 @@
-/** Reads the lines that the local PostgreSQL has added to its log, through rotations, and through restarts of the member. */
+/**
+ * Reads the lines that the local PostgreSQL has added to its log, across log rotations and restarts of the
+ * member.
+ */
 import { constants } from "node:fs";
 import { lstat, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,21 +11,33 @@ import { readJson } from "../../supervisor/json-file.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { FollowedLog, LogNews, LogPosition } from "./deallocate-watch.ts";
 
-/** Of one file at one look. Of more, the newest count: their sessions still run. */
+/**
+ * The most bytes that one read takes from one file. If there are more, the newest are read, because their
+ * sessions still run.
+ */
 export const READ_BYTES_MAX = 4 * 2 ** 20;
-/** The first line's time and process tell a file from the one that had its name before. */
+/**
+ * How many bytes at the start of a file are compared. The first line's timestamp and process id distinguish a
+ * file from an earlier file of the same name.
+ */
 const HEAD_BYTES = 64;
-/** The logging collector may go on in a file of last week, emptied or not. */
+/**
+ * The logging collector may continue in a file of last week, with or without truncating it. Such a file is
+ * considered truncated, and is read from its start, if it has at most this size.
+ */
 const EMPTIED_BYTES_MAX = 64 * 2 ** 10;
 const NEWLINE = 10;
 
-/** The member's, and PostgreSQL's. Only a witness lacks the second, and follows no log. */
+/**
+ * The data directories of the member and of PostgreSQL. Only a witness lacks the second, and a witness reads
+ * no log.
+ */
 interface Directories {
   readonly dataDir: string;
   readonly postgres: { readonly dataDir: string } | null;
 }
 
-/** Its position is a file in the member's directory. */
+/** Reads the log incrementally, and stores the position in a file in the member's directory. */
 export class LogFollower implements FollowedLog {
   readonly #dataDirectory: string;
   readonly #positionFile: string;
@@ -40,14 +55,15 @@ export class LogFollower implements FollowedLog {
     return read.ok ? (read.value as LogPosition | null) : null;
   }
 
-  /** It is not synced, and neither is the log. */
+  /** Stores the position without `fsync`. The log itself is not synced either. */
   keep(position: LogPosition | null): Promise<void> {
     if (position === null) return rm(this.#positionFile, { force: true });
     return writeFile(this.#positionFile, `${JSON.stringify(position)}\n`, { mode: 0o600 });
   }
 
   async read(from: LogPosition | null, atMs: number): Promise<LogNews> {
-    // The last format has fields, which no prefix or language can confuse.
+    // The last of the collector's files is preferred, because JSON and CSV have fields that no prefix or
+    // language can confuse.
     const { path, format } = (await collectedLogs(this.#dataDirectory)).at(-1) ?? {
       path: statePaths(this.#dataDirectory).postgresLogFile,
       format: "stderr" as const,
@@ -58,7 +74,8 @@ export class LogFollower implements FollowedLog {
     if (from?.path === path && from.offset === size)
       return { texts: [], position: { ...from, atMs }, hasGap: false, isMissing };
     const same = from?.path === path ? await readPart(path, from) : null;
-    // The supervisor's rotation copies the log, and empties it.
+    // After a rotation, the rest of the previous file is read first. The supervisor rotates by copying the
+    // log to `NAME.1` and truncating the original.
     const former =
       from === null || same !== null
         ? null
@@ -78,12 +95,15 @@ export class LogFollower implements FollowedLog {
 
 type Place = Pick<LogPosition, "head" | "offset">;
 
-/** The whole lines after a place, and the place after them. Null: this is not the file of that place. */
+/**
+ * Returns the complete lines after a position, and the position after those lines. Returns null if the file
+ * is missing, or is not the file that the position refers to.
+ */
 async function readPart(
   path: string,
   from: Place,
 ): Promise<(Place & { text: string; hasGap: boolean }) | null> {
-  // A member may run as root, and PostgreSQL's user can put a link or a pipe here.
+  // A member may run as root, and PostgreSQL's system user could put a symbolic link or a pipe at this path.
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
   await using file = await open(path, flags).catch(nullIfAbsent);
   if (file === null) return null;
@@ -95,7 +115,8 @@ async function readPart(
   const head = (await bytesAt(0, HEAD_BYTES)).toString("hex");
   if (size < from.offset || !head.startsWith(from.head)) return null;
   const start = Math.max(from.offset, size - READ_BYTES_MAX);
-  // The byte before tells whether a line begins here. The rest of a line could pass for a message.
+  // The preceding byte shows whether a line starts at `start`. A partial line is skipped, because it could
+  // pass for a message.
   const at = Math.max(0, start - 1);
   const bytes = await bytesAt(at, size - at);
   const end = bytes.lastIndexOf(NEWLINE) + 1;

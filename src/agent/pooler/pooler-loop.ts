@@ -1,4 +1,7 @@
-/** Tells the supervisor where this host's pooler leads, and when it pauses. It is a loop of its own, so that no failover waits for it. */
+/**
+ * A side loop that sends the supervisor the servers to which this host's pooler routes clients, and when the
+ * pooler has to pause. It is separate from the member's loop, so that no failover waits for it.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
@@ -39,22 +42,39 @@ import type { NameWatch } from "../status/name-watch.ts";
 export interface PoolerLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   readonly host: PoolerHost;
-  /** Called at each turn, also in a failover. The error says why the pooler cannot run. */
+  /**
+   * Returns the pooler's credentials and rules for a route. It is called at each iteration, also during a
+   * failover. An error explains why the pooler cannot run.
+   */
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
-  /** Whether a host itself says that nothing listens at `host:port`. Never rejects. */
+  /** Checks whether a host actively refuses connections at `host:port`. Never rejects. */
   readonly isRefusing: (address: string) => Promise<boolean>;
   readonly names: Pick<NameWatch, "addressesOf" | "standInsFor">;
 }
 
+/** The members to which the pooler routes writers and readers. */
 export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
 
-/** The supervisor takes some of these without a word for the member's end. */
+/**
+ * The interval between messages to the supervisor, which considers the member gone after a few intervals
+ * without a message.
+ */
 const TELL_MS = 1_000;
-/** A PgBouncer that runs gets no settings before the barrier, so a slow cluster has more time than where its start waits. */
+/**
+ * How long the loop waits to catch up with the Raft log: `first` if PgBouncer's start is waiting, and
+ * `running` if PgBouncer runs already. A running PgBouncer gets no settings until the barrier is reached, so
+ * a slow cluster gets more time in that case.
+ */
 const BARRIER_MS = { first: 1_000, running: 3_000 };
-/** A load balancer waits for the end of a start, and a command for its new settings. */
+/**
+ * The shorter interval while the pooler starts or has new settings. A load balancer is waiting for the start,
+ * and a command for its settings.
+ */
 const STARTING_MS = 100;
-/** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
+/**
+ * The shortest time for which the supervisor's last report remains valid. Replacing a supervisor takes less
+ * time, and PgBouncer keeps serving meanwhile.
+ */
 const REPORT_MS_MIN = 5_000;
 
 export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop {
@@ -66,23 +86,29 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   #decided: PoolerDecision | null = null;
   #report: PoolerReport | null = null;
   #reportedAtMs = 0;
-  /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
+  /**
+   * Whether this process has caught up with the Raft log once. Before that, the supervisor may know a later
+   * primary than this member does.
+   */
   #isInformed = false;
-  /** As in `OtherPoolersView`. */
+  /** The addresses of the other poolers that refuse connections (see `OtherPoolersView`). */
   readonly #refusing = new Set<string>();
 
-  /** Null: the supervisor has not answered lately. */
+  /** The supervisor's report on the pooler, or null if the supervisor has not answered recently. */
   get report(): PoolerReport | null {
     const { clock, consensus } = this.options;
     if (this.#report === null) return null;
-    // The supervisor's thread for the pooler stands still with its host, and with its disk.
+    // The supervisor's thread that manages the pooler stalls whenever its host or its disk stalls, so both
+    // timeouts are tolerated.
     const { hostMs, diskMs } = patienceOf(consensus.state.spec);
     const limitMs = Math.max(
       REPORT_MS_MIN,
       Math.max(hostMs, diskMs) + TELL_MS + deadlineMsOf({ kind: "keep-pooler" }),
     );
     if (clock.nowMs() - this.#reportedAtMs >= limitMs) return null;
-    // Every pooler fails then, and a load balancer must keep the readers and the writers that wait. Without a leader this host may be the one that is cut off.
+    // While the primary is away every pooler fails, but a load balancer must keep the readers and the waiting
+    // writers. So the pooler is reported as paused, unless there is no leader: this host may then be the one
+    // that is cut off.
     const isWaiting = this.#decided?.isPrimaryAway === true && consensus.raft.leaderId !== null;
     if (this.#report.state !== "failing" || !isWaiting) return this.#report;
     const { problem, ...rest } = this.#report;
@@ -98,7 +124,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
 
   wakesOn(): string {
     const { generation, authority, removed } = this.options.consensus.state;
-    // The last two change how the pooler logs in.
+    // The CA's certificate and the last removed member are included because they change the pooler's
+    // credentials.
     return JSON.stringify([
       generation,
       this.#decide(),
@@ -108,7 +135,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     ]);
   }
 
-  /** Answers `DRAIN_POOLER`. */
+  /** Handles the host call `DRAIN_POOLER`. */
   async drain({ memberId, withinMs, pause }: DrainRequest): Promise<readonly PooledTransaction[]> {
     if (pause !== undefined) this.#asked = pause;
     this.driver.wake();
@@ -117,7 +144,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return (await ask(this.options.supervisor, question)).running;
   }
 
-  /** Answers `RESUME_POOLER`. */
+  /** Handles the host call `RESUME_POOLER`. */
   resume(id: string): void {
     if (this.#asked?.id === id) this.#asked = null;
     this.driver.wake();
@@ -127,7 +154,10 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return this.options.status()?.reason === "cut-off";
   }
 
-  /** No turn waits for the ports that it asks: the next one has their answers. */
+  /**
+   * Returns the state of the other poolers. It may start probes of their ports, but does not wait for them:
+   * the next iteration uses the results.
+   */
   #judgeOthers(): OtherPoolers {
     const { consensus, selfId, clock, isRefusing } = this.options;
     const { state, observations, raft } = consensus;
@@ -161,14 +191,18 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return this.#report?.state === "starting" || this.#report?.settingsId !== told ? STARTING_MS : TELL_MS;
   }
 
-  /** @returns why the pooler is not told what it should be. Null: it is. */
+  /**
+   * Sends the settings and the pause to the supervisor.
+   * @returns why the pooler cannot be configured, or null if there is no problem to report.
+   */
   async #tell(): Promise<string | null> {
     const { consensus, accessFor, log } = this.options;
     if (!this.#isInformed) {
       await this.#keep({ kind: "describe-pooler" });
       const withinMs = this.#report?.version === undefined ? BARRIER_MS.first : BARRIER_MS.running;
       this.#isInformed = (await consensus.barrier(withinMs)).kind === "reached";
-      // A closed pooler has no clients to lead astray, and needs settings to open again.
+      // A running pooler gets no settings that may be outdated. A closed pooler is the exception: it has no
+      // clients that could be misrouted, and it needs settings to open again.
       if (!this.#isInformed && this.#report?.version !== undefined && this.#report.state !== "closed")
         return null;
     }
@@ -197,7 +231,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       [primary, standby].some(({ host }) => names.standInsFor(host) !== undefined) &&
       !poolersNeedNames(state, clock.wallMs());
     const { ownId, others } = peersOf(state, observations, selfId);
-    // The supervisor alone cannot work out the rules of another primary.
+    // Without the member, the supervisor cannot work out the rules for another primary. So it gets the list
+    // of servers only if all members have the same rules.
     const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
       host: this.options.host,
@@ -234,7 +269,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
 
   async #keep(question: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {
     const { pooler: report } = await ask(this.options.supervisor, question);
-    // A new supervisor calls the PgBouncer that it has found `starting` until its first query.
+    // A new supervisor reports an adopted PgBouncer as `starting` until its first query, although that
+    // PgBouncer is still serving.
     const isFound =
       report.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
     this.#report = isFound ? { ...report, state: "serving" } : report;

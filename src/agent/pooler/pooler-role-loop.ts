@@ -1,6 +1,7 @@
 /**
- * Tells the cluster whether this host has a pooler. On the primary, with or without a pooler of its own, it keeps the role that the poolers
- * log in with: a restore takes it away, and so may a person.
+ * A side loop that records in the cluster state whether this host has a pooler. On the primary, with or
+ * without a pooler of its own, the loop also maintains the role with which the poolers log in. That role is
+ * checked regularly, because a restore or a person may remove it.
  */
 
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
@@ -18,7 +19,7 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface PoolerRoleLoopOptions extends OwnMember {
-  /** By this host's file. */
+  /** Whether this host's configuration file has a section `[pooler]`. */
   readonly hasPooler: boolean;
   readonly firstMode?: PoolMode | undefined;
   readonly role: Pick<PoolerRole, "keep" | "drop" | "close">;
@@ -31,10 +32,13 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
   readonly name = "pooler-role";
   readonly needsPostgres = true;
   readonly retryMs = RETRY_MS;
-  /** A turn may be waiting for a server that hangs. */
+  /** An iteration may be waiting for a server that hangs, so it is interrupted at a stop. */
   readonly atStop = "interrupt";
   #known: { readonly password: string; readonly verifier: string } | null = null;
-  /** The cluster has had a pooler while this process ran, so the role may be left. */
+  /**
+   * Whether the cluster has needed the poolers' role while this process ran, so that the role may exist and
+   * have to be dropped.
+   */
   #mayExist = false;
 
   wakesOn(): string {
@@ -73,7 +77,8 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
 
   async turn(): Promise<Pause> {
     const { consensus, role } = this.options;
-    // Also before the note, which may be of the last pooler.
+    // This is also checked before the change is proposed, because the change may remove the cluster's last
+    // pooler.
     this.#mayExist ||= needsPoolerRole(consensus.state);
     if (this.#isNoteOwed) await this.#note();
     this.#mayExist ||= needsPoolerRole(consensus.state);
@@ -83,7 +88,10 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     return this.#isKeeper ? LOOK_MS : { until: () => this.#isKeeper || this.#isNoteOwed };
   }
 
-  /** The note waits for the first mode, which a later turn finds chosen. */
+  /**
+   * Records whether this host has a pooler. If the first pool mode has to be set, that change is proposed
+   * instead, and a later iteration finds the mode chosen and records the pooler.
+   */
   async #note(): Promise<void> {
     const { consensus, hasPooler, firstMode } = this.options;
     const first = hasPooler && firstMode !== undefined ? decideFirstMode(consensus.state, firstMode) : null;

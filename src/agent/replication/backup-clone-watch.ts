@@ -1,4 +1,7 @@
-/** What a member remembers for a clone from a backup: which backups it has seen, when it made progress, and that it has had its one try. */
+/**
+ * Tracks what a member must remember about a clone from a backup: the backups that it has listed, when the
+ * clone last made progress, and the outcome of its single attempt.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import { toolFields } from "../../cluster/backup/backup-tool.ts";
 import type { WorkProgress } from "../../cluster/observation.ts";
@@ -26,7 +29,10 @@ export class BackupCloneWatch {
     this.#nowMs = nowMs;
   }
 
-  /** The supervisor's work, so that a clone is also watched that began before guacamole was restarted. */
+  /**
+   * Records the progress of the supervisor's current work. The supervisor is the source, so that a clone is
+   * also watched if it started before the member was restarted.
+   */
   noteWork(work: WorkProgress | null): void {
     const [last, nowMs] = [this.#attempt, this.#nowMs()];
     if (work?.kind !== "clone" || !work.phase.startsWith(FROM_BACKUP)) this.#attempt = null;
@@ -34,7 +40,11 @@ export class BackupCloneWatch {
       this.#attempt = { work, sinceMs: last?.sinceMs ?? nowMs, movedAtMs: nowMs };
   }
 
-  /** @param isActing a plan is being carried out: it keeps the list that it was made with. */
+  /**
+   * Returns the part of the member's view that is about cloning from a backup.
+   * @param isActing true while a plan is being executed. The list of backups from which that plan was made
+   * does not expire meanwhile.
+   */
   seen(isActing: boolean): Seen {
     const nowMs = this.#nowMs();
     if (!isActing && nowMs - (this.#listed?.atMs ?? nowMs) > FRESH_MS) this.#listed = null;
@@ -51,7 +61,10 @@ export class BackupCloneWatch {
     };
   }
 
-  /** Only a member that works again gets another try. */
+  /**
+   * Records the member's latest plan. A member gets another attempt from a backup only after it has streamed
+   * or served again.
+   */
   notePlan({ reason, detail }: Plan): void {
     if (reason === "giving-up-backup") this.#problem = detail;
     if (reason === "leaving-cohort") this.#leavingSinceMs ??= this.#nowMs();
@@ -62,7 +75,10 @@ export class BackupCloneWatch {
     this.#told = null;
   }
 
-  /** Carries out an action by `perform`, unless it is the list. */
+  /**
+   * Executes an action by calling `perform`, and records the outcome of a clone from a backup. The action
+   * `list-backups` is executed by this method itself.
+   */
   async perform(action: Action, local: LocalPostgres, perform: () => Promise<void>): Promise<void> {
     if (action.kind === "list-backups") {
       this.#listed = { backups: await listBackups(local), atMs: this.#nowMs() };
@@ -73,13 +89,15 @@ export class BackupCloneWatch {
     if (whyNoBackup !== undefined) this.#tell(local, `is not cloned from a backup: ${whyNoBackup}`);
     if (backup === undefined) return perform();
     this.#tell(local, `is cloned from backup ${backup.name}`);
-    // If several timelines began in its present file, only the archive can give that.
+    // The primary is asked to switch to a new WAL segment, so that the current one is archived. If several
+    // timelines started in that segment, only the archive can provide its WAL.
     local.closePrimaryWal?.();
     try {
       await perform();
       this.#problem = `the clone from backup ${backup.name} did not start streaming`;
     } catch (error) {
-      // A pledge, a stop, or a primary out of reach says nothing of the backup.
+      // Only `program-failed` is recorded. A pledge, a stop, or an unreachable primary is no evidence against
+      // the backup.
       if (error instanceof ActionFailed && error.code === "program-failed")
         this.#problem = error.message.replace(/^clone: /, "").replace(/\s+/g, " ");
       throw error;

@@ -1,4 +1,7 @@
-/** Beside the member's plans: ends a clone or a rewind that stands still or is not wanted, and remembers those that have failed. */
+/**
+ * Watches the member's clones and rewinds, which are both called *copies*, while its plans run. It cancels a
+ * copy that makes no progress or that the operator does not want, and remembers the copies that have failed.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -30,17 +33,22 @@ import type { LocalPostgres } from "../ports.ts";
 
 type Copy = Extract<Action, { kind: "clone" | "rewind" }>;
 
-/** What could not be ended is tried again after this time. */
+/** The wait before a cancellation is repeated, if the copy is still running. */
 const AGAIN_MS = 5_000;
-/** After an outage of this host's own network, one member is heard a little later than another. */
+/**
+ * How long a copy must be judged as stalled before it is cancelled. After an outage of this host's network,
+ * contact with one member returns a little later than with another.
+ */
 const CONFIRM_MS = 3_000;
 const CAUSE_CHARACTERS = 600;
 
 interface Attempt extends Pick<RunningCopy, "reinitId"> {
   readonly sinceMs: number;
+  /** True if the member's data was to be replaced (`member reinit`) at some time during the copy. */
   wasRequested: boolean;
-  /** When the supervisor last told of work, or the attempt began. */
+  /** The time at which the supervisor last reported work, or else at which the attempt started. */
   toldAtMs: number;
+  /** The last time at which there was no contact with the source's host, or else the start of the attempt. */
   unheardAtMs: number;
   stalledSinceMs: number | null;
   endedAtMs: number;
@@ -52,11 +60,14 @@ export class CopyWatch {
   readonly #log: Log;
   #action: Copy | null = null;
   #attempt: Attempt | null = null;
-  /** Why the present action was ended. The supervisor only says that it was cancelled. */
+  /**
+   * The reason why the current action was cancelled as stalled. The supervisor's error only says that the
+   * action was cancelled.
+   */
   #stalled: string | null = null;
-  /** The latest last. */
+  /** The last failure of each kind of copy from each source, with the most recent one at the end. */
   #failures: readonly (Omit<FailedCopy, "agoMs"> & { readonly atMs: number })[] = [];
-  /** The epoch and the `member reinit` that the failures belong to. */
+  /** The epoch and the ID of the `member reinit` that the recorded failures belong to. */
   #round = "";
   #view: MemberView | null = null;
   #hasCloned = false;
@@ -73,7 +84,10 @@ export class CopyWatch {
     return this.#status;
   }
 
-  /** Another primary, or an operator's new request, gives every source a new chance. */
+  /**
+   * Returns the recorded failures. They are forgotten at a new epoch or a new `member reinit`, so that every
+   * source gets another chance.
+   */
   failures(view: Pick<MemberView, "state" | "selfId">, nowMs: number): readonly FailedCopy[] {
     const round = `${reignFollowedBy(view.state)?.epoch} ${reinitOf(view)?.id}`;
     if (round !== this.#round) this.#failures = [];
@@ -81,7 +95,10 @@ export class CopyWatch {
     return this.#failures.map(({ atMs, ...failure }) => ({ ...failure, agoMs: nowMs - atMs }));
   }
 
-  /** Adds a look, and what was decided on it. Never waits. */
+  /**
+   * Records an observation and the plan that was decided on it, and cancels the running copy if necessary. It
+   * never waits.
+   */
   note(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
     if (plan.reason === "streaming" || plan.reason === "serving") {
       this.#failures = [];
@@ -94,11 +111,11 @@ export class CopyWatch {
     const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
     const fails = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
     this.#status = why === null ? {} : { copyTrouble: { why, ...fails } };
-    // While the supervisor does not answer, nothing is known of its work.
+    // While the supervisor does not answer, nothing is known about the copy, so the copy is not judged.
     if (view.postgres.kind !== "unknown") this.#consider(view, plan, work, nowMs);
   }
 
-  /** Carries out an action by `perform`, and notes the result of a copy. */
+  /** Executes an action by calling `perform`, and records the result if the action is a clone or a rewind. */
   async perform(action: Action, perform: () => Promise<void>): Promise<void> {
     if (action.kind !== "clone" && action.kind !== "rewind") return perform();
     if (action.kind === "clone" && this.#hasCloned && action.replace !== null)
@@ -131,7 +148,8 @@ export class CopyWatch {
 
   #consider(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
     const action = this.#action;
-    // A clone shows no work while the standby still runs, and one from before this process has no action.
+    // Both `work` and `action` are consulted. The supervisor reports no work for a clone while the standby
+    // still runs, and a copy that an earlier member process started has no action.
     const kind = work?.kind === "clone" || work?.kind === "rewind" ? work.kind : action?.kind;
     if (kind === undefined) {
       this.#attempt = null;
@@ -151,7 +169,7 @@ export class CopyWatch {
     attempt.wasRequested ||= memberById(view.state, view.selfId)?.data === "replace";
     if (source !== null && !hearsSource(view, source, nowMs)) attempt.unheardAtMs = nowMs;
     if (work !== null) attempt.toldAtMs = nowMs;
-    // Beside a standby that runs, the clone waits for its first bytes.
+    // Without reported work, the standby still runs, and the clone is waiting for its first bytes.
     const { stillMs = 0, phase } = work ?? { stillMs: nowMs - attempt.toldAtMs, phase: AWAITS_CHECKPOINT };
     const times = {
       stillMs,
@@ -173,7 +191,8 @@ export class CopyWatch {
     const fields = { what: "copy", why };
     try {
       let answer = await this.#local?.supervisor.request({ kind: "hang-up", what: "copy" });
-      // A supervisor before 0.5.0 ends a clone only with a stop, and a rewind not at all.
+      // A supervisor before 0.5.0 cancels a clone only through a stop request, and cannot cancel a rewind at
+      // all.
       if (answer?.ok === false && kind === "clone" && this.#action !== null)
         answer = await this.#local?.supervisor.request({
           kind: "stop",
@@ -188,14 +207,20 @@ export class CopyWatch {
   }
 }
 
-/** Neither the primary, nor the head of a site that follows. */
+/**
+ * Checks whether a copy's source is an ordinary standby: a member that is neither the primary nor the standby
+ * leader.
+ */
 function isOfStandby(view: MemberView, { source }: Copy): boolean {
   const { following, reign } = view.state;
   const id = memberAt(view, nameOfSource(source))?.id;
   return id !== undefined && id !== (following?.headId ?? reign?.primaryId);
 }
 
-/** A copy from before this process is judged as one of the primary. */
+/**
+ * Returns the server that is being copied, or null for a backup. A copy that an earlier member process
+ * started is assumed to come from the primary.
+ */
 function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | null): RunningCopy["source"] {
   if (action !== null) return "backup" in action ? null : action.source;
   const reign = reignFollowedBy(view.state);
@@ -205,8 +230,12 @@ function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | nu
 }
 
 /**
- * The program's complaints in one line. Null: it was cancelled, or the primary did not let it in. That costs nothing, and mostly passes; but
- * another site may let its login replicate and nothing else. A standby that lets nobody in is passed over like one that fails.
+ * Returns the program's error messages in one line, if the failure is to be recorded against the source.
+ *
+ * Returns null if the copy was cancelled, or could not connect to the source. A failed connection costs
+ * nothing, and its cause usually passes. There are two exceptions:
+ * - A rewind is refused by another site, which may allow the login to replicate and nothing else.
+ * - A clone cannot connect to a standby. That standby is skipped like one whose copies fail.
  */
 function lastingCause(action: Copy, error: unknown, view: MemberView | null): string | null {
   if (!(error instanceof ActionFailed) || error.code !== "program-failed") return null;
@@ -221,5 +250,8 @@ function lastingCause(action: Copy, error: unknown, view: MemberView | null): st
 }
 
 const NOT_LET_IN = /connection to server (at|on) .*failed|could not translate host/;
-/** A refusal by a rule or for lack of a privilege names the database, in every language. */
+/**
+ * Matches a login that was refused by a `pg_hba.conf` rule or for lack of a privilege. Such a message names
+ * the database in every language.
+ */
 const KEPT_OUT = /pg_hba\.conf|postgres|template1/;

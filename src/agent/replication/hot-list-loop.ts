@@ -1,4 +1,8 @@
-/** On the primary: keeps the list of its hot blocks. Its status tells the standbys when there is a new one. */
+/**
+ * Maintains the list of the primary's hot (frequently used) blocks, from which standbys warm their caches.
+ * The loop works only on the primary. The member's status has the time of the list, so standbys notice when
+ * there is a new one.
+ */
 
 import { inBatches } from "../../base/in-batches.ts";
 import { BATCH_PARTS, type HotPart, withCached } from "../../cluster/replication/hot-blocks.ts";
@@ -16,9 +20,15 @@ export interface HotListLoopOptions extends OwnMember {
 
 const TURN_MS = 10_000;
 const DEADLINE_MS = 5_000;
-/** A list itself counts for less, so an idle primary makes no second one. */
+/**
+ * The least change of `TURNOVER_QUERY` that leads to a new list. Creating a list causes a smaller change, so
+ * an idle primary creates no second list.
+ */
 const TURNOVER_MIN = 100;
-/** The pause grows with the work, so that lists take about the same small share of a core on every host. */
+/**
+ * The pause after a list grows with the number of buffers and file parts, so that listing takes about the
+ * same small share of a core on every host.
+ */
 const PAUSE_MS = { perBuffer: 0.1, perPart: 20 } as const;
 
 export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoop {
@@ -29,7 +39,10 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
   readonly reports = () => ({ hotBlocksAt: this.#list?.at });
   #list: { readonly parts: readonly HotPart[]; readonly at: string; readonly turnover: number } | null = null;
 
-  /** A server that was just promoted has better things to do, and nothing in its buffers. */
+  /**
+   * True if this member should list its hot blocks. A server that was just promoted is not asked, because it
+   * has more urgent work, and nothing in its buffers yet.
+   */
   get #isWanted(): boolean {
     const { consensus, status } = this.options;
     if (consensus.state.spec.cache?.warmStandbys !== true) return false;
@@ -37,12 +50,15 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
     return reigns(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
   }
 
-  /** A switchover starts a turn, and does not wait for it. */
+  /** A switchover starts an iteration, but does not wait for it. */
   wakesOn(): string {
     return this.#isWanted ? `listing ${this.options.consensus.state.switchover?.operationId}` : "";
   }
 
-  /** The answer is empty beyond the end of the list, and without one. */
+  /**
+   * Returns one batch of the list, from `index` on. The batch is empty beyond the end of the list, and if
+   * there is no list.
+   */
   partsFrom(index: number): readonly HotPart[] {
     return this.#list?.parts.slice(index, index + BATCH_PARTS) ?? [];
   }

@@ -1,4 +1,8 @@
-/** Raises this server's `wal_keep_size`, and gives the room back, as `decideKeep` says. It needs no leader, nothing waits for it, and at rest it takes no turn. */
+/**
+ * Raises this server's `wal_keep_size` while other members need old WAL, and frees the disk space again, as
+ * `decideKeep` decides. The loop needs no leader, and nothing waits for it. While there is nothing to retain
+ * or free, it runs no iteration.
+ */
 
 import type { Lsn } from "../../base/lsn.ts";
 import { isOpen } from "../../cluster/observation.ts";
@@ -26,7 +30,7 @@ import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
 
 export interface KeepLoopOptions extends OwnMember {
   readonly supervisor: Askable;
-  /** Each rejects if the server does not answer. */
+  /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
   readonly server: {
     keepSettings(deadlineMs: number): Promise<KeepSettings>;
     checkpoint(deadlineMs: number): Promise<void>;
@@ -37,14 +41,22 @@ type Adjusted = Pick<KeptWal, "limitBytes" | "limitedBy"> & Pick<KeepDecision, "
 
 const MB = 2 ** 20;
 const TURN_MS = 5_000;
-/** While it is raised the disk is watched. */
+/**
+ * The interval between iterations while `wal_keep_size` is raised. It is short because the disk must be
+ * watched.
+ */
 const RAISED_MS = 1_000;
 const DEADLINE_MS = 2_000;
-/** A value that an earlier process has raised stays this long for a member that was not heard yet. */
+/**
+ * How long after this process starts a value that an earlier process raised is retained, for members that
+ * have not been in contact yet.
+ */
 const INHERITED_MS = 120_000;
-/** While the server may hold too much WAL, a turn starts whenever this much more was written. */
+/**
+ * While the server may hold too much WAL, an iteration starts each time this amount of WAL has been written.
+ */
 const STEP_BYTES = 16 * MB;
-/** The postmaster passes a reload on to the checkpointer within this time. */
+/** The time within which the postmaster passes a reload on to the checkpointer. */
 const RELOAD_MS = 200;
 const CHECKPOINT_MS = 3_600_000;
 
@@ -56,17 +68,18 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
   #status: KeptWal | null = null;
   #needs: WalNeeds | null = null;
   #distances: readonly Distance[] = [];
-  /** The value that was asked for, and is not in force yet. */
+  /** The value that was requested from the supervisor, but is not in effect yet. */
   #asked: { readonly raisedBytes: number | null; readonly sinceMs: number } | null = null;
-  /** `wal_keep_size` after the last turn, and the most WAL that timely checkpoints leave with it. */
+  /** The value of `wal_keep_size` after the last iteration. */
   #keptBytes = 0;
+  /** The most WAL that the server holds with that `wal_keep_size`, if its checkpoints finish on time. */
   #usualBytes = Infinity;
   #keepUntilMs = -Infinity;
   readonly #inheritedUntilMs = this.options.clock.nowMs() + INHERITED_MS;
   #wasRaised = false;
-  /** The value was taken out of the files of a server that does not answer. */
+  /** True if the raised value was removed from the configuration files of a server that does not answer. */
   #isReset = false;
-  /** The value was lowered since the last checkpoint that this loop asked for. */
+  /** True if the value was lowered since the last checkpoint that this loop requested. */
   #isLowered = false;
   #isCheckpointing = false;
 
@@ -77,7 +90,10 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     if (this.#needs !== null) this.#distances = distancesOf(state, selfId, this.#needs);
   }
 
-  /** A member that falls behind starts a turn with the look that shows it. */
+  /**
+   * Returns a key whose change starts an iteration. So the loop reacts at the first observation that shows a
+   * member falling behind.
+   */
   wakesOn(): string {
     const { instance, spec } = this.options.status() ?? {};
     const needed = neededBytes(this.#distances);
@@ -87,7 +103,10 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     return [this.#mayAdjust(), instance, spec?.generation, ...need, ...disk].join();
   }
 
-  /** From a fence until the next primary has its timeline the promotion has the server to itself, unless it may need room on the disk. */
+  /**
+   * Checks whether the loop may query the server and change its setting. From a fence until the next primary
+   * has its timeline, the loop does not disturb the promotion, unless the WAL disk is low on space.
+   */
   #mayAdjust(): boolean {
     const { reign, following } = this.options.consensus.state;
     const isSettled = following != null || (reign?.fence === null && reign.lineage !== null);
@@ -99,7 +118,10 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     return this.options.status()?.lowDisks?.find(({ places }) => places.includes("wal"));
   }
 
-  /** How much to remove from a WAL disk that is about to fill. 0: it is not. */
+  /**
+   * Returns how many bytes to remove from a WAL disk that is about to fill. Returns 0 if the disk is not
+   * about to fill.
+   */
   #lackingBytes(): number {
     const disk = this.#lowDisk();
     if (disk === undefined || disk.freeBytes >= lastRoomOf(disk)) return 0;
@@ -110,12 +132,18 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     return this.#needs === null ? 0 : this.#needs.endLsn - this.#needs.fromLsn;
   }
 
-  /** With `--member-slots no`, only PostgreSQL removes WAL, unless a raised value has kept some. */
+  /**
+   * Checks whether guacamole may remove WAL itself. With `--member-slots no`, only PostgreSQL removes WAL,
+   * unless a raised value has retained some.
+   */
   #mayTrim(): boolean {
     return this.#wasRaised || keepsWalForMembers(this.options.consensus.state);
   }
 
-  /** The WAL that a raised value has kept outlasts that value, and this process, until a checkpoint ends. */
+  /**
+   * Checks whether the server holds more WAL than its settings call for. WAL that a raised value has retained
+   * remains until a checkpoint ends, even after the value is lowered or this process is restarted.
+   */
   #mayHoldTooMuch(): boolean {
     const mostBytes = this.#lowDisk() === undefined ? this.#usualBytes : this.#keptBytes;
     return this.#mayTrim() && this.#heldBytes > mostBytes;
@@ -144,7 +172,8 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     this.#status = isTold ? { limitBytes, limitedBy, members, ...raised } : null;
     if (this.#asked !== null) return limitedBy === "configuration" ? TURN_MS : RAISED_MS;
     if (raisedBytes !== null) return RAISED_MS;
-    // Somebody may lower the value in a file meanwhile, or fill the disk.
+    // In these cases the loop keeps polling, because somebody may lower the value in a configuration file, or
+    // fill the disk.
     const isWatched = needed > 0 || (this.#lowDisk() !== undefined && this.#mayHoldTooMuch());
     return isTold || isWatched ? TURN_MS : FOR_EVER;
   }
@@ -154,7 +183,10 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     this.#usualBytes = this.#keptBytes + maxWalBytes;
   }
 
-  /** Null: the server is not to be asked, or a full disk may be why it does not answer. */
+  /**
+   * Reads the server's settings. Returns null if the server must not be queried at present, or if a full disk
+   * may be the reason why it does not answer.
+   */
   async #askSettings(): Promise<KeepSettings | null> {
     if (!this.#mayAdjust()) return null;
     try {
@@ -165,7 +197,11 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     }
   }
 
-  /** A server that is down may need room to start. What the others lack is not known then, so only as much goes as the disk needs. */
+  /**
+   * Frees space on an almost full WAL disk while the server cannot be queried, because a server that is down
+   * may need space to start. The needs of the other members are unknown then, so only as much WAL is removed
+   * as the disk needs.
+   */
   async #freeRoom(): Promise<Pause> {
     const { supervisor, status, log } = this.options;
     const mostBytes = this.#lackingBytes();
@@ -195,11 +231,12 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     const decision = decideKeep(view, clock.nowMs());
     if (decision.keepUntilMs !== keepUntilMs) this.#keepUntilMs = decision.keepUntilMs;
     const { raisedBytes, limitBytes, trimToBytes } = decision;
-    // This comes first, because a full disk has no room for the file with the new value.
+    // WAL is removed before the value is changed, because a full disk has no space for the file with the new
+    // value.
     if (trimToBytes !== null && room.canTrim === true) {
       const beforeLsn = Math.floor((this.#needs?.endLsn ?? 0) - trimToBytes) as Lsn;
       const trimmed = await supervisor.request({ kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
-      // A lower value still lets the next checkpoint free the room.
+      // The failure is only logged, because a lower value still lets the next checkpoint free the space.
       if (!trimmed.ok) log.warn("wal-keep.not-trimmed", { why: trimmed.message });
     }
     const isDone =
@@ -212,7 +249,11 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     return { raisedBytes, limitBytes, limitedBy: "disk" };
   }
 
-  /** The value in force tells whether it is done, so it is sent until then. False: PostgreSQL has had its time, and does not take it. */
+  /**
+   * Sends the new value to the supervisor. Only the value in effect shows that the change is done, so each
+   * iteration sends it again until then. Returns false if PostgreSQL has had enough time, and has not applied
+   * the value.
+   */
   async #change({ raisedBytes, reason }: KeepDecision): Promise<boolean> {
     const { supervisor, clock, log } = this.options;
     const megabytes = raisedBytes === null ? null : raisedBytes / MB;
@@ -223,7 +264,9 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     return true;
   }
 
-  /** A supervisor of release 0.5.0 removes no WAL, so a checkpoint has to. */
+  /**
+   * Requests a checkpoint to remove old WAL, because a supervisor of release 0.5.0 cannot remove WAL itself.
+   */
   async #checkpoint(): Promise<void> {
     const { server, clock } = this.options;
     [this.#isLowered, this.#isCheckpointing] = [false, true];

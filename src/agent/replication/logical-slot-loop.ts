@@ -1,4 +1,8 @@
-/** Keeps what logical slots need to outlive the primary, as `planLogicalSlots` says. Nothing waits for it. */
+/**
+ * Creates and drops the replication slots that are needed for logical slots to survive a failover, as
+ * `planLogicalSlots` decides, and reports the logical slots in the member's status. Nothing waits for this
+ * loop.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -37,11 +41,17 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
   readonly needsPostgres = true;
   readonly retryMs = TURN_MS;
   readonly reports = () => ({ logical: this.#status });
-  /** Null: there is no logical replication, or nothing is known of its slots yet. */
+  /** Null if logical replication is not in use, or nothing is known about its slots yet. */
   #status: LogicalStatus | null = null;
-  /** Without logical replication, what is left of it is dropped once. */
+  /**
+   * True until the server is known to have no slots to manage. If logical replication is off, its leftover
+   * slots are dropped once.
+   */
   #mayHaveSlots = true;
-  /** At the last turn. What was seen in the other role says nothing. */
+  /**
+   * Whether this site was a standby cluster at the last iteration. What was observed in the other role does
+   * not apply.
+   */
   #hasFollowed = false;
 
   wakesOn(): string {
@@ -68,8 +78,10 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
   }
 
   /**
-   * There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes. A cluster that has
-   * followed may have `wal_level = logical` from its source, and not in its spec.
+   * Checks whether this member is a primary that may have logical slots although the spec does not ask for
+   * them. A consumer can then create a slot that no standby synchronizes, and the operator must learn of it
+   * before the primary changes. A former standby cluster may have `wal_level = logical` from its source, and
+   * not in its spec.
    */
   #isWatched(): boolean {
     const { consensus, status } = this.options;
@@ -103,7 +115,10 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
   }
 
-  /** Also without a slot: whether this server can copy at all, and when it is no longer `overdue`. */
+  /**
+   * Checks whether a member of a standby cluster has to update its status even without any slot. The status
+   * shows whether this server can synchronize slots at all, and when it stops being `overdue`.
+   */
   #isStatusOwed(): boolean {
     const isOpenQuestion = this.#status === null || this.#status.overdue !== undefined;
     return isOpenQuestion && carriesSlots(this.options.consensus.state);
@@ -124,7 +139,8 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
       try {
         await server.changeSlot(step, DEADLINE_MS);
       } catch (error) {
-        // Its user has just come back, or all slots are taken.
+        // A step can fail because the slot's user has just reconnected, or because `max_replication_slots` is
+        // reached.
         failure = messageOf(error);
       }
     }
@@ -142,7 +158,10 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
       .map(({ id }) => id);
   }
 
-  /** The slots on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */
+  /**
+   * Returns the logical slots that the primary reports. Null if this member is the primary. Undefined if
+   * there is no primary, or if the local PostgreSQL is not running in its role.
+   */
   #primary(): readonly LogicalSlot[] | null | undefined {
     const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
@@ -151,11 +170,12 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
     if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
     const theirs = consensus.observations.get(reign.primaryId)?.status;
-    // What it reported before its promotion was about copies.
+    // What the primary reported before its promotion was about its synchronized copies, so that report is
+    // ignored.
     return theirs?.postgres.kind === "primary" ? (theirs.logical?.slots ?? []) : [];
   }
 
-  /** A standby or the other site lacks a slot that it should have, or has no complete copy yet. */
+  /** Checks whether a standby or the other site lacks a complete synchronized copy of a failover slot. */
   #isCopyMissing({ slots }: LogicalStatus): boolean {
     const { selfId, consensus } = this.options;
     const kept = slots.filter(({ isKept }) => isKept);

@@ -1,4 +1,6 @@
-/** Adds to a look at a standby what its supervisor finds in the way of its replay. */
+/**
+ * Asks the supervisor what blocks a standby's replay, and adds the answer to the observation of that standby.
+ */
 import type { Lsn } from "../../base/lsn.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
 import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
@@ -8,24 +10,31 @@ import type { FindObstacle, StandstillWatch } from "./standstill-watch.ts";
 interface Look {
   readonly postgres: PostgresStatus;
   readonly supervisor: SupervisorReport;
-  /** The standby admits no session, and its position is where its files end. */
+  /** True if the standby accepts no connection, so that its position is the end of its WAL files. */
   readonly isByFiles?: true;
 }
 
-/** Resolves to the reason if the supervisor does not answer. */
+/**
+ * Asks the supervisor for a report about a standby at these positions. Resolves to the reason, as a string,
+ * if the supervisor does not answer.
+ */
 type AskAt = (
   standsAt: NonNullable<SupervisorRequest<"look">["standsAt"]>,
 ) => Promise<SupervisorReport | string>;
 
 interface Found {
   readonly obstacle: LastingObstacle | null;
-  /** The standby's status, if its WAL is damaged. */
+  /** The standby's status with `damagedAtLsn`, if its WAL is damaged. Otherwise null. */
   readonly damaged: StandbyStatus | null;
 }
 
 const NOTHING: Found = { obstacle: null, damaged: null };
 
-/** A delayed standby stands still on purpose, and the files of one that is being promoted change. Neither is looked into. */
+/**
+ * Finds the obstacle to a standby's replay. Standbys that are delayed, being promoted, or still replaying
+ * their local WAL are not inspected. A delayed standby pauses on purpose, and the files of a standby change
+ * during its promotion.
+ */
 export async function readObstacle(
   { postgres, supervisor, isByFiles }: Look,
   instance: string | null,
@@ -38,7 +47,8 @@ export async function readObstacle(
   const { confirmedWal, promises } = supervisor;
   const confirmedLsn = confirmedWal?.timeline === timeline ? confirmedWal.lsn : 0;
   const receivedLsn = Math.max(postgres.receivedLsn, confirmedLsn) as Lsn;
-  // Since a restart its WAL may end before what it has confirmed.
+  // After a restart, the standby's WAL may end before the position that it has confirmed. That is reported as
+  // damaged WAL.
   const short: ReplayObstacle | null =
     receivedLsn > postgres.receivedLsn ? { kind: "damaged-wal", atLsn: postgres.receivedLsn } : null;
   const find: FindObstacle = async () => {

@@ -2,13 +2,19 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import { isAwaitedByCommits } from "../../decision/replication/held-replay.ts";
 
-/** For how long commits have been waiting for this standby, and its replay has stood still. */
+/**
+ * Measures for how long commits have been waiting for this standby, and for how long its replay has made no
+ * progress.
+ */
 export class ReplayWatch {
   #awaitedSinceMs: number | null = null;
   #replayedLsn: Lsn | null = null;
   #movedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** Adds a look. @returns the view with both times, while commits wait. */
+  /**
+   * Records an observation.
+   * @returns the view, with both durations added while commits wait for this standby.
+   */
   note(view: MemberView, nowMs: number): MemberView {
     const replayedLsn = view.postgres.kind === "standby" ? view.postgres.replayedLsn : null;
     if (replayedLsn !== this.#replayedLsn) this.#movedAtMs = nowMs;

@@ -1,6 +1,7 @@
 /**
- * Keeps the declared replication slots, and those that keep WAL for members, on the local PostgreSQL as `planSlots` says. Nothing waits for
- * it: a failover goes on without slots, and they follow.
+ * Maintains physical replication slots on the local PostgreSQL, as `planSlots` decides: the declared slots,
+ * and the slots that retain WAL for members. Nothing waits for this loop. A failover proceeds without the
+ * slots, and they are updated afterwards.
  */
 
 import type { Lsn } from "../../base/lsn.ts";
@@ -48,13 +49,19 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   readonly needsPostgres = true;
   readonly retryMs = TURN_MS;
   readonly reports = () => ({ slots: this.#status });
-  /** Null: there is no such slot, or nothing is known yet. */
+  /** Null if there is no slot to maintain, or nothing is known yet. */
   #status: SlotsStatus | null = null;
-  /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
+  /**
+   * True while slots for members may exist. Such slots may remain from before this member started, so the
+   * loop checks for them once even if none is configured.
+   */
   #mayRetain = true;
-  /** A lost slot is replaced at once, so only this tells of it. */
+  /**
+   * The declared slots that PostgreSQL has invalidated. An invalidated slot is recreated at once, so only
+   * this list shows the loss.
+   */
   #lost: readonly string[] = [];
-  /** Why the last step for a slot failed. */
+  /** The reason why the last step for a slot failed, by the slot's name. */
   readonly #failures = new Map<string, string>();
 
   wakesOn(): string {
@@ -85,7 +92,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     return TURN_MS;
   }
 
-  /** The declared slots, and those for members. */
+  /** Returns two views for `planSlots`: one of the declared slots, and one of the slots for members. */
   #views(state: ClusterState, positions: SlotsView["positions"], seen: SeenSlots): readonly SlotsView[] {
     const { selfId, consensus } = this.options;
     return [
@@ -108,7 +115,10 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     ];
   }
 
-  /** The slots' positions on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */
+  /**
+   * Returns the `restart_lsn` of each slot on the primary. Null if this member is the primary. Undefined if
+   * there is no primary, or if the local PostgreSQL is not running in its role.
+   */
   #primary(): ReadonlyMap<string, Lsn> | null | undefined {
     const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
@@ -117,7 +127,8 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
     if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
     const theirs = consensus.observations.get(reign.primaryId)?.status;
-    // What it reported before its promotion was about another history.
+    // Positions that the primary reported before its promotion belong to another WAL history, so they are
+    // ignored.
     const isOfThisReign = theirs?.postgres.kind === "primary" && theirs.promises.walEpoch === reign.epoch;
     const slots = isOfThisReign ? (theirs.slots?.slots ?? []) : [];
     return new Map(
@@ -125,7 +136,10 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     );
   }
 
-  /** Of the members that may serve a slot's user one day: a delayed standby is never primary, and may be of a former history. */
+  /**
+   * Returns the observations of the other members that may one day serve a slot's user. Delayed standbys are
+   * left out, because they never become primary, and may be on a former timeline.
+   */
   #others(): readonly (Observation | undefined)[] {
     const { selfId, consensus } = this.options;
     const { members, spec } = consensus.state;

@@ -2,21 +2,23 @@ import type { MemberView } from "../../decision/member-view.ts";
 import { burdensSource, isCopier } from "../../decision/site/copy-slots.ts";
 import { seenSource } from "../../decision/site/follow-source.ts";
 
-/** If a standby gets no WAL through its slot for so long, it does without the slot. */
+/** A standby that gets no WAL through its slot for this duration streams without the slot. */
 const HUNGRY_MS_MAX = 500;
-/** The same for the head of a site that follows: its source is far away, and no commit waits. */
+/** The same limit for a standby leader. It is longer because the source is remote, and no commit waits. */
 const FAR_HUNGRY_MS_MAX = 4_000;
-/** Then it tries the slot again after this time. */
+/** The time after which a standby tries its slot again. */
 const AVOIDED_MS = 30_000;
 
 /**
- * Remembers that a standby got nothing through its slot. A slot serves one connection: after a cut of the network the old one can occupy it
- * for seconds, while commits wait for this standby. A head also does without its slot while that is a burden to the other site.
+ * Decides when a standby streams without its replication slot, because it got no WAL through the slot. A slot
+ * serves only one connection. After a network partition, the old connection can occupy the slot for seconds,
+ * while commits wait for this standby. A standby leader also avoids its slot while the slot makes the other
+ * site retain rows or WAL for too long.
  */
 export class SlotWatch {
   #hungrySinceMs: number | null = null;
   #avoidedUntilMs = 0;
-  /** When a head had replayed all that its source had. */
+  /** The last time at which this standby leader had replayed all WAL that its source had. */
   #levelAtMs = Number.NEGATIVE_INFINITY;
   #epoch: number | undefined;
 
@@ -24,11 +26,16 @@ export class SlotWatch {
     return nowMs < this.#avoidedUntilMs;
   }
 
-  /** Adds what the standby was seen to do. Without a slot, or without a primary, the slot is not the reason. @returns whether a head begins to avoid it. */
+  /**
+   * Records an observation of the standby. A lack of WAL is blamed on the slot only if the standby has a
+   * slot, and its upstream is serving.
+   * @returns true if a standby leader starts to avoid its slot.
+   */
   note(view: MemberView, nowMs: number): boolean {
     const { state, selfId, postgres, primary } = view;
     const epoch = (state.reign ?? state.following)?.epoch;
-    // A primary that shuts down feeds nobody either. That says nothing of the slot on the next one.
+    // A new epoch resets the watch. A primary that shuts down sends no WAL either, which is no evidence about
+    // the slot on the next primary.
     if (epoch !== this.#epoch) [this.#epoch, this.#hungrySinceMs, this.#avoidedUntilMs] = [epoch, null, 0];
     const source = isCopier(view) ? seenSource(view) : null;
     if (postgres.kind === "standby" && postgres.replayedLsn >= (source?.lsn ?? Infinity))
@@ -47,7 +54,10 @@ export class SlotWatch {
     return this.#avoid(nowMs) && isFar;
   }
 
-  /** @returns whether that begins now. */
+  /**
+   * Avoids the slot for `AVOIDED_MS` from this moment.
+   * @returns true if the slot was not being avoided already.
+   */
   #avoid(nowMs: number): boolean {
     const isNew = !this.isAvoided(nowMs);
     this.#avoidedUntilMs = nowMs + AVOIDED_MS;

@@ -1,19 +1,29 @@
-/** Notices that a standby's replay stands still, and has the supervisor look into its WAL files for the cause. */
+/**
+ * Notices that a standby's replay makes no progress, and has the supervisor inspect its WAL files for the
+ * cause.
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 
-/** Replay stands still for this long before the files are read, and as long passes between two readings. */
+/**
+ * How long replay must make no progress before the files are inspected, and the interval between two
+ * inspections.
+ */
 const STILL_MS = 500;
 
-/** Resolves to undefined if the supervisor has not answered. */
+/**
+ * Asks the supervisor for the obstacle to replay. Resolves to null if there is none, and to undefined if the
+ * supervisor has not answered.
+ */
 export type FindObstacle = () => Promise<ReplayObstacle | null | undefined>;
 
-/** What is known of one server while it stays at one position. */
+/** What is known about one server while its replay stays at one LSN. */
 interface Standstill {
+  /** The server instance and its replay LSN, as one text. */
   readonly place: string;
   readAtMs: number;
-  /** The files were read after a pledge had ended the stream. */
+  /** True if the files were inspected after a pledge had ended the stream. */
   isRead: boolean;
   found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }
@@ -27,10 +37,11 @@ export class StandstillWatch {
   }
 
   /**
-   * Adds a look at the server that `instance` names.
+   * Records an observation of the server that `instance` identifies.
    *
-   * @param isPledged a failover is about to rely on the standby's position, so its files are read at once.
-   * @returns null if no obstacle is known.
+   * @param isPledged true if a failover is about to rely on the standby's position, so that its files are
+   * inspected at once.
+   * @returns the obstacle, or null if none is known.
    */
   async note(
     { replayedLsn, receivedLsn, walReceiver }: StandbyStatus,
@@ -39,7 +50,7 @@ export class StandstillWatch {
     find: FindObstacle,
   ): Promise<LastingObstacle | null> {
     const nowMs = this.#clock.nowMs();
-    // The files of a pledged standby do not change any more, so one reading holds.
+    // The files of a pledged standby without a WAL receiver do not change, so one inspection is enough.
     const isFinal = isPledged && walReceiver === null;
     const place = `${instance} ${replayedLsn}`;
     const isLevel = receivedLsn <= replayedLsn;

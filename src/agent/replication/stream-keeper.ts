@@ -1,4 +1,7 @@
-/** Beside the member's plans: asks a quiet upstream for a sign of life, and ends a receiver or a sender that leads nowhere. */
+/**
+ * Acts on the verdicts of `StreamWatch`, independently of the member's plans. It probes the port of an
+ * upstream that sends nothing, and terminates a WAL receiver or a WAL sender whose connection is dead.
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -11,14 +14,16 @@ import type { LocalPostgres } from "../ports.ts";
 import { StreamWatch } from "./stream-watch.ts";
 
 const DEADLINE_MS = 2_000;
-/** What could not be ended is tried again after this time. */
+/** The least time between two attempts to terminate WAL senders. */
 const AGAIN_MS = 5_000;
-/** A sync that takes so long holds up the WAL receiver, too. */
+/** A sync that has been pending for this duration is assumed to block the WAL receiver too. */
 const SLOW_DISK_MS = 500;
 
-/** What a view does not have. */
+/** The facts about streams that `MemberView` does not have. */
 export interface StreamFacts {
-  /** As in `PrimaryWatch`. */
+  /**
+   * The WAL senders that `PrimaryWatch` has left out of its last observation, because it considers them dead.
+   */
   readonly gone: readonly WalSender[];
   readonly disks: readonly DiskStatus[];
 }
@@ -37,12 +42,15 @@ export class StreamKeeper {
     this.#log = log;
   }
 
-  /** As in `StreamVerdict`. */
+  /** True if the next observation should come soon, as in `StreamVerdict`. */
   get isInDoubt(): boolean {
     return this.#isInDoubt;
   }
 
-  /** Adds a look. Never waits. @returns what it shows, with the silence of the stream. */
+  /**
+   * Records an observation, and starts any probe or termination that is due. It never waits.
+   * @returns the server's status, with the duration for which its stream has been silent.
+   */
   note(view: MemberView, facts: StreamFacts, nowMs: number): PostgresStatus {
     const isFollower = view.postgres.kind === "standby" || view.postgres.kind === "starting";
     const upstream = isFollower ? seeUpstream(view, nowMs) : null;
@@ -85,7 +93,8 @@ export class StreamKeeper {
       await ask(this.#local.supervisor, { kind: "hang-up", what });
       this.#log.info("member.hung-up", { what, why });
     } catch (error) {
-      // A supervisor of an older release has short limits of its own.
+      // This is no warning, because a supervisor of an older release refuses the request, but has short
+      // timeouts of its own.
       this.#log.info("member.hang-up-failed", { what, why, error: messageOf(error) });
     }
   }

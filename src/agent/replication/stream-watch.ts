@@ -1,25 +1,46 @@
 /**
- * Tells a stream that is silent from one that is quiet, and says when to dial again. An idle upstream sends nothing, and PostgreSQL asks it
- * for a reply only halfway to ending the stream. So the signs of life come from elsewhere: from the upstream's member, and while that one
- * cannot tell, from the upstream's port.
+ * Distinguishes a *silent* replication stream, whose upstream is dead or unreachable, from an idle one, and
+ * decides when the WAL receiver must reconnect.
+ *
+ * An idle upstream sends nothing, and PostgreSQL requests a reply from it only after half of
+ * `wal_receiver_timeout`. So the evidence that the upstream is alive comes from elsewhere. It comes from the
+ * status of the upstream's member, and while there is no recent status, from probing the upstream's port.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import type { Patience } from "../../cluster/failover/patience.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
 import type { SeenUpstream } from "../../decision/replication/stream-ends.ts";
 
-/** After how long without a sign the port is asked, how often, and from when on the upstream is silent. */
+/**
+ * The timings for an upstream in this cluster:
+ * - `askEveryMs` is the interval between probes of the port.
+ * - `silentMs` is the time without evidence of life after which the upstream is silent.
+ * - `redialMs` is the least time before a reconnect.
+ */
 const NEAR = { askEveryMs: 300, silentMs: 900, redialMs: 0 };
+/**
+ * The timings for an upstream at another site. `askAfterMs` is the time without evidence of life after which
+ * the port is probed, and also the interval between those probes.
+ */
 const FAR = { askAfterMs: 4_000, askEveryMs: 1_000, silentMs: 6_000, redialMs: 10_000 };
-/** An answer, or WAL that was announced, gets this long to arrive. */
+/** The time that a probe's answer, or WAL that the upstream is known to have, may take to arrive. */
 const UNDER_WAY_MS = 200;
-/** A port that has not answered for so long was out of reach, and the receiver's SYN backs off. */
+/**
+ * A port that has not answered for this duration was unreachable. The WAL receiver's SYN packets are then in
+ * TCP's backoff, so a new connection is faster.
+ */
 const BACKOFF_MS = 1_000;
-/** A name may stand for another address meanwhile. */
+/**
+ * The least time that a connection attempt is given. It is then restarted, because the host name may resolve
+ * to another address by then.
+ */
 const CONNECT_MS_MIN = 5_000;
-/** Replay that has moved within this time is under way. */
+/** Replay that has advanced within this time is treated as making progress. */
 const MOVING_MS = 1_000;
-/** Between looks that are further apart this host was paused, and knows nothing of the others. */
+/**
+ * If two observations are further apart than this limit, this host itself was paused, and knows nothing about
+ * the others during that time.
+ */
 const OWN_PAUSE_MS = 3_000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -32,35 +53,43 @@ export interface StreamLook {
 }
 
 export interface StreamVerdict {
-  /** With `silentMs` and `unfedMs`. */
+  /** The server's status, with `silentMs` and `unfedMs` (the time without WAL) added. */
   readonly postgres: PostgresStatus;
-  /** The upstream's port is to be asked now. */
+  /** True if the upstream's port is to be probed at once. */
   readonly asks: boolean;
-  /** Why the WAL receiver is to be ended now. Null: it stays. */
+  /**
+   * The reason to terminate the WAL receiver, so that PostgreSQL reconnects. Null if the receiver is to keep
+   * running.
+   */
   readonly whyRedial: string | null;
-  /** The next look should come soon. */
+  /** True if the next observation should come soon, because WAL that the upstream has is not arriving. */
   readonly isInDoubt: boolean;
 }
 
-/** What belongs to one upstream. */
+/** The state of the connection to one upstream. */
 interface Line {
   readonly address: string;
-  /** The last sign of any kind. */
+  /** The time of the last evidence, of any kind, that the upstream is alive. */
   signAtMs: number;
-  /** When the standby had all that there was, or was receiving it. */
+  /** The last time at which the standby had all of the upstream's WAL, or was receiving WAL. */
   fedAtMs: number;
   askedAtMs: number;
-  /** The first question since the last sign. */
+  /** The time of the first probe since the last evidence of life. Null if no probe is unanswered. */
   unansweredSinceMs: number | null;
+  /** Since when the upstream has had more WAL, and none has arrived. Null if no WAL is overdue. */
   lackingSinceMs: number | null;
   connectingSinceMs: number | null;
-  /** The port answers again, and did not while the receiver was connecting. */
+  /** True if the port answers again, after it did not answer while the WAL receiver was connecting. */
   isBack: boolean;
   redialledAtMs: number;
+  /** True if there was no recent contact with the upstream's member at the last observation. */
   isUnheard: boolean;
-  /** Until then the standby itself was the reason that it got nothing, or the network between all members. */
+  /**
+   * Until this time, a lack of WAL was not the upstream's fault. The cause was the standby itself, or the
+   * network between all members.
+   */
   excusedAtMs: number;
-  /** Null: it does not stream. */
+  /** The LSN that the standby had received at the last observation. Null if the standby was not streaming. */
   receivedLsn: Lsn | null;
 }
 
@@ -70,7 +99,7 @@ export class StreamWatch {
   #replayedLsn: Lsn | null = null;
   #replayedAtMs = NEVER;
 
-  /** The port at `address` has answered. */
+  /** Records that the port at `address` has answered a probe. */
   noteAnswer(address: string, nowMs: number): void {
     const line = this.#line;
     if (line?.address !== address) return;
@@ -78,11 +107,12 @@ export class StreamWatch {
     if (connectingSinceMs !== null && unansweredSinceMs !== null)
       line.isBack ||= nowMs - Math.max(connectingSinceMs, unansweredSinceMs) >= BACKOFF_MS;
     line.unansweredSinceMs = null;
-    // It says nothing of a stream that keeps WAL back, or of one that has not begun.
+    // An answer from the port is no evidence for a stream that fails to deliver existing WAL, or for one that
+    // has not started.
     if (line.lackingSinceMs === null && connectingSinceMs === null) line.signAtMs = nowMs;
   }
 
-  /** Adds a look. */
+  /** Records an observation, and returns the verdict on the stream. */
   note(look: StreamLook, nowMs: number): StreamVerdict {
     const { postgres, upstream, patience } = look;
     const standby = postgres.kind === "standby" ? postgres : null;
@@ -93,7 +123,7 @@ export class StreamWatch {
     const wasPaused = nowMs - this.#lookedAtMs > OWN_PAUSE_MS;
     this.#lookedAtMs = nowMs;
     if (upstream === null || (standby === null && !isConnecting)) {
-      // One look without an answer does not begin the silence anew.
+      // One observation in which the server does not answer must not reset the duration of the silence.
       if (postgres.kind !== "unknown" && postgres.kind !== "unresponsive") this.#line = null;
       const plain = standby === null ? postgres : judged(standby, null, null);
       return { postgres: plain, asks: false, whyRedial: null, isInDoubt: false };
@@ -125,7 +155,7 @@ export class StreamWatch {
     if (whyRedial !== null) [line.redialledAtMs, line.connectingSinceMs, line.isBack] = [nowMs, null, false];
     const unfedMs =
       isStreaming && !isSilent ? null : Math.max(0, nowMs - Math.max(line.fedAtMs, line.excusedAtMs));
-    // The connection stays, but after the patience nobody may take it for a stream.
+    // The connection remains open, but after the timeout it must not be reported as streaming.
     const isOver = isStreaming && isSilent && signlessMs >= limitMs && !look.waitsForDisk;
     return {
       postgres: standby === null ? postgres : judged(standby, isSilent ? signlessMs : null, unfedMs, isOver),
@@ -135,7 +165,10 @@ export class StreamWatch {
     };
   }
 
-  /** @returns whether replay has WAL left. */
+  /**
+   * Records the progress of replay, and whether the standby itself is the cause of a lack of WAL.
+   * @returns true if the standby has WAL that it has yet to replay.
+   */
   #noteReplay(
     line: Line,
     standby: StandbyStatus,
@@ -144,11 +177,12 @@ export class StreamWatch {
   ): boolean {
     const { receivedLsn, replayedLsn, walReceiver, isReplayingOwnWal } = standby;
     if (replayedLsn !== this.#replayedLsn) [this.#replayedLsn, this.#replayedAtMs] = [replayedLsn, nowMs];
-    // A stream may end inside a record, and PostgreSQL connects only when it has replayed all the others.
+    // Replay may be waiting although `replayedLsn` is lower, because a stream may end inside a record.
+    // PostgreSQL connects only when it has replayed all complete records.
     const isWaiting = walReceiver?.quiet?.isReplayed === true || line.connectingSinceMs !== null;
     const isBehind = isReplayingOwnWal === true || (replayedLsn < receivedLsn && !isWaiting);
     const isMoving = nowMs - this.#replayedAtMs < MOVING_MS;
-    // Without a receiver a replay that stands still may only lack the rest of a record.
+    // Without a WAL receiver, replay that makes no progress may only be waiting for the rest of a record.
     const isReplaying = isBehind && (isMoving || (line.receivedLsn !== null && upstream?.wal != null));
     const isUnheard = nowMs - (upstream?.heardAtMs ?? NEVER) >= Math.max(patience.hostMs, NEAR.silentMs);
     const isHeardAgain = line.isUnheard && !isUnheard;
@@ -175,7 +209,10 @@ function newLine({ address }: SeenUpstream, nowMs: number): Line {
   };
 }
 
-/** @param standby null: it does not stream. */
+/**
+ * Records the evidence of life in the standby's stream and in the status of the upstream's member.
+ * @param standby null if the standby is not streaming.
+ */
 function noteSigns(
   line: Line,
   standby: StandbyStatus | null,
@@ -188,7 +225,8 @@ function noteSigns(
     line.lackingSinceMs = null;
     return;
   }
-  // Of a standby that gives no session only the position is known.
+  // For a standby that accepts no connection, only its position is known, so an advance of the position is
+  // taken as the arrival of WAL.
   const quietMs = standby.walReceiver?.quiet?.forMs;
   const hasMoved = before !== standby.receivedLsn;
   const arrivedAtMs = quietMs !== undefined ? nowMs - quietMs : hasMoved ? nowMs : NEVER;
@@ -202,12 +240,19 @@ function noteSigns(
   if (signAtMs > (line.unansweredSinceMs ?? nowMs)) line.unansweredSinceMs = null;
 }
 
-/** Once the port has to be asked, it is asked again sooner than at first: one late answer must not look like silence. */
+/**
+ * Returns the time from which the wait before a probe is measured. For an upstream in this cluster, the
+ * port's answers do not restart that wait. So once probing has started, it repeats at the shorter interval,
+ * and one late answer does not appear as silence.
+ */
 function vouchedAtMs({ fedAtMs, signAtMs }: Line, { isFar, wal, heardAtMs }: SeenUpstream): number {
   return isFar ? signAtMs : Math.max(fedAtMs, wal === null ? NEVER : (heardAtMs ?? NEVER));
 }
 
-/** After an outage TCP waits about as long again before it tries. A new connection does not. */
+/**
+ * Returns the reason to reconnect, or null. After an outage, TCP waits about as long as the outage lasted
+ * before it retransmits, whereas a new connection starts at once.
+ */
 function decideRedial(
   line: Line,
   { unacknowledgedMs }: SeenUpstream,

@@ -1,12 +1,20 @@
 import { meterReplay, type ReplayMeter, withPace } from "../../cluster/failover/replay-forecast.ts";
 import type { PostgresStatus, WalReceiver } from "../../cluster/observation.ts";
 
-/** A WAL receiver reports streaming until the primary's refusal arrives. Only after this time does it really receive WAL. */
+/**
+ * How long a stream must last to be trusted. A WAL receiver reports `streaming` until the primary's refusal
+ * arrives, so a shorter stream may have delivered no WAL.
+ */
 const FED_MS = 300;
-/** After this time without WAL a standby is inspected, and then again at the same interval. */
+/**
+ * The time without WAL after which a standby's local WAL is inspected, and the interval between inspections.
+ */
 const LOOK_EVERY_MS = 1_000;
 
-/** After this many connections in this time without any WAL, waiting does not help. */
+/**
+ * After this number of connections without any WAL, and `REFUSED_MS` without a lasting stream, further
+ * waiting does not help.
+ */
 const REFUSALS = 5;
 const REFUSED_MS = 15_000;
 
@@ -19,23 +27,34 @@ function hasLasted({ sinceMs, untilMs }: Stream): boolean {
   return untilMs - sinceMs >= FED_MS;
 }
 
-/** Since when a standby has received no WAL, when to check how far its own WAL reaches, and how fast it replays. */
+/**
+ * Tracks since when a standby has received no WAL, when the extent of its local WAL is to be checked, and how
+ * fast it replays.
+ */
 export class StreamingMonitor {
   #hungrySinceMs: number | null = null;
-  /** The first and the last look that saw the present stream. */
+  /**
+   * The times of the first and the latest observation of the current stream. Null if the standby is not
+   * streaming.
+   */
   #fed: Stream | null = null;
   #lookedAtMs = 0;
   #refusals = 0;
   #replay: ReplayMeter | null = null;
 
-  /** Adds a look. @returns what it shows: after a refusal a stream is only starting, until it has lasted. */
+  /**
+   * Records an observation.
+   * @returns the status with the pace of replay. After a refusal, a stream is reported as `starting` until it
+   * has lasted for `FED_MS`.
+   */
   note<T extends PostgresStatus>(seen: T, nowMs: number): T {
     this.#replay = meterReplay(this.#replay, seen, nowMs);
     const postgres = withPace(seen, this.#replay);
     const isStandby = postgres.kind === "standby" || postgres.kind === "starting";
     const receiver = postgres.kind === "standby" ? postgres.walReceiver : null;
     const isReceivingWal = receiver?.status === "streaming";
-    // A look may come long after the one before, which was the last to see the stream.
+    // The stream's duration ends at the last observation that saw it, because the current observation may
+    // come much later.
     if (!isReceivingWal && this.#fed !== null && !hasLasted(this.#fed)) this.#refusals += 1;
     this.#fed = isReceivingWal ? { sinceMs: this.#fed?.sinceMs ?? nowMs, untilMs: nowMs } : null;
     const isOver = this.#fed !== null && hasLasted(this.#fed);
@@ -46,24 +65,31 @@ export class StreamingMonitor {
   }
 
   /**
-   * Whether the primary accepts the standby's connection again and again and sends nothing. The primary says that WAL is missing which
-   * it should have: if several timelines began within one segment, a server may lack the file of a timeline that it was never on.
+   * Checks whether the primary repeatedly accepts the standby's connection and then sends nothing. The
+   * primary then reports WAL as missing that it should have. If several timelines started within one segment,
+   * a server may lack the file of a timeline that it was never on.
    */
   isRefused(nowMs: number): boolean {
     return this.#refusals >= REFUSALS && this.isStarved(nowMs);
   }
 
-  /** They may have been for a slot that the standby no longer asks for, and must not lead to a clone. */
+  /**
+   * Resets the count of refusals. They may have been caused by a slot that the standby has stopped using, and
+   * must not lead to a clone.
+   */
   forgetRefusals(): void {
     this.#refusals = 0;
   }
 
-  /** Whether the standby has had no lasting stream for longer than any connection takes. */
+  /** Checks whether the standby has had no lasting stream for longer than any connection attempt takes. */
   isStarved(nowMs: number): boolean {
     return this.#hungrySinceMs !== null && nowMs - this.#hungrySinceMs >= REFUSED_MS;
   }
 
-  /** Whether the next look must include the standby's own WAL. True at most once a second. */
+  /**
+   * Checks whether the next observation must include the standby's local WAL. Returns true at most once a
+   * second.
+   */
   isLookDue(nowMs: number): boolean {
     if (this.#hungrySinceMs === null) return false;
     if (nowMs - Math.max(this.#hungrySinceMs, this.#lookedAtMs) < LOOK_EVERY_MS) return false;

@@ -1,4 +1,7 @@
-/** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. Drops the slots that dropped ones have left. */
+/**
+ * Watches all subscriptions on the primary, including those that were created with SQL, for the warnings in
+ * `guacamole status`. It also drops the leftover slots of dropped subscriptions on their publishers.
+ */
 
 import type { Result } from "../../base/result.ts";
 import type { Message } from "../../cluster/monitoring/server-messages.ts";
@@ -25,16 +28,25 @@ import type { Pause } from "../wakeable-loop.ts";
 type Publisher = Parameters<typeof judgeLeftSlot>[1];
 
 export interface SubscriptionWatchOptions extends OwnMember {
-  /** Each rejects if PostgreSQL cannot be asked. */
+  /**
+   * The queries to the local PostgreSQL and to publishers. Each rejects if the local PostgreSQL cannot be
+   * queried.
+   */
   readonly catalog: {
-    /** @param declared for a thorough look, which asks each database and its publishers. */
+    /**
+     * Returns a sample of each subscription.
+     * @param declared the declared databases, for a thorough check, which also queries each database and its
+     * publishers. Null for a quick check.
+     */
     sampleSubscriptions(
       declared: Readonly<Record<string, DatabaseSpec>> | null,
     ): Promise<readonly SubscriptionSample[]>;
     logTail(): Promise<readonly Message[]>;
-    /** The publishers of this server's subscriptions that have a slot of this name. */
+    /** Returns the publishers of those subscriptions on this server that use a slot of this name. */
     slotHolders(slot: string): Promise<readonly PublisherAccess[]>;
-    /** The error says why the publisher does not answer. */
+    /**
+     * Drops the slots that `choose` selects on a publisher. The error says why the publisher does not answer.
+     */
     dropSlots(
       access: PublisherAccess,
       choose: (server: Publisher) => readonly string[],
@@ -44,7 +56,7 @@ export interface SubscriptionWatchOptions extends OwnMember {
 }
 
 const LOOK_MS = 5_000;
-/** While there is no subscription, and between thorough looks. */
+/** The interval between thorough checks, and between all checks while there is no subscription. */
 const CALM_MS = 60_000;
 const ERROR_MAX = 300;
 
@@ -54,9 +66,15 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
   readonly atStop = "interrupt";
   readonly retryMs = LOOK_MS;
   #progress = new Map<number, Progress>();
-  /** By the last thorough look. */
+  /**
+   * For each subscription's OID, the tables whose code would run as the superuser, according to the last
+   * thorough check.
+   */
   #exposed = new Map<number, ExposedTables | undefined>();
-  /** The last position that each has received: PostgreSQL forgets it with the connection. */
+  /**
+   * For each subscription's OID, the last LSN that the subscription has received. PostgreSQL forgets that LSN
+   * when the connection ends.
+   */
   #received = new Map<number, number>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #leftSlots: readonly SubscriptionTrouble[] = [];
@@ -67,7 +85,10 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     return [...this.#troubles, ...this.#leftSlots];
   }
 
-  /** Below feature level 7 nothing can be recorded. */
+  /**
+   * Records the leftover slot of a subscription in the cluster state. Below feature level 7, nothing can be
+   * recorded.
+   */
   readonly noteLeft: NoteLeftSlot = async (left, id) => {
     if (this.options.consensus.state.featureLevel < 7) return;
     const leftSlot = { ...left, receivedLsn: Math.max(left.receivedLsn, this.#received.get(id) ?? 0) };
@@ -75,7 +96,9 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
       throw new Error("its publisher does not answer, and its slot could not be saved in the cluster state");
   };
 
-  /** One of them has lost its connection or fails, if only for a moment: its slot may be gone. */
+  /**
+   * True if any subscription has lost its connection or is failing, even briefly. Its slot may then be gone.
+   */
   get isAnyUnwell(): boolean {
     return [...this.#progress.values()].some(({ unwellSinceMs }) => unwellSinceMs !== null);
   }
@@ -109,7 +132,10 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     return LOOK_MS;
   }
 
-  /** @returns why the slot stays. Empty: it is gone. */
+  /**
+   * Tries to drop a leftover slot on its publisher.
+   * @returns a problem that says why the slot remains. The list is empty if the slot is gone.
+   */
   async #dropLeft(leftSlot: LeftSlot): Promise<readonly SubscriptionTrouble[]> {
     const { catalog, consensus } = this.options;
     const { database, subscription, slot } = leftSlot;
@@ -117,7 +143,8 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     const isHeld = (await catalog.slotHolders(slot)).some(
       ({ source }) => placeOfSlot({ slot, source }) === name,
     );
-    // Somebody may confirm that it is to stay while the publisher is asked.
+    // The cluster state is read again before a drop, because an operator may confirm that the slot is to stay
+    // while the publisher is being queried.
     const isNoted = () => leftSlots(consensus.state).some((each) => placeOfSlot(each) === name);
     const judge = (server: Publisher) => judgeLeftSlot(leftSlot, server, isHeld);
     const asked = await catalog.dropSlots(leftSlot, (server) => (isNoted() ? judge(server).drops : []));
@@ -127,7 +154,8 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
           drops: [],
           stays: `its publisher cannot be queried (${maskedText(asked.error).slice(0, ERROR_MAX)})`,
         };
-    // A subscription that is set again has it rightly, and the watch tells when that stalls.
+    // If the subscription was declared again, it uses the slot rightly, and the record is removed. A stall of
+    // that subscription is reported separately.
     const isDropped =
       databaseSpecOf(consensus.state.spec.declared, database)?.subscriptions?.[subscription] === null;
     const isGone = isHeld ? !isDropped : stays === null && drops.length === 0;
@@ -168,7 +196,8 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
         ...(isSafe || !isEnabled ? [] : [{ database, name, kind: "unsafe", detail: "" } as const]),
       ];
     });
-    // Last, since only the first troubles are reported. Release 0.4.0 would take these kinds for `unsafe`.
+    // These problems come last, because only the first few problems are reported. Release 0.4.0 would mistake
+    // their kinds for `unsafe`, so they need feature level 7.
     if (consensus.state.featureLevel >= 7)
       this.#troubles = [
         ...this.#troubles,

@@ -4,22 +4,31 @@ import type { Reign } from "../../cluster/state.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import { chooseUpstream } from "../../decision/replication/choose-upstream.ts";
 
-/** If another member feeds this standby nothing for so long, and for the cluster's patience, the standby follows the primary. */
+/**
+ * A cascading standby falls back to the primary if its upstream member sends it no WAL for this duration. If
+ * the cluster's timeouts for a stream or a disk are longer, they apply instead.
+ */
 const HUNGRY_MS_MIN = 5_000;
-/** Then it tries that member again after this time. */
+/** The time after which the standby tries its upstream member again. */
 const AVOIDED_MS = 60_000;
 
-/** Remembers a member that should feed this standby, and does not. */
+/**
+ * Remembers an upstream member that sends this cascading standby no WAL, so that the standby avoids that
+ * member for a while.
+ */
 export class UpstreamWatch {
   #hungry: { readonly upstreamId: MemberId; readonly sinceMs: number } | null = null;
   #avoided: { readonly upstreamId: MemberId; readonly untilMs: number } | null = null;
 
-  /** The member to avoid now. */
+  /** Returns the upstream member that is being avoided, or null if there is none. */
   avoidedId(nowMs: number): MemberId | null {
     return this.#avoided !== null && nowMs < this.#avoided.untilMs ? this.#avoided.upstreamId : null;
   }
 
-  /** Adds what the standby was seen to do, and what it was told with that. */
+  /**
+   * Records whether the standby is streaming, and from which upstream it should stream according to the same
+   * view.
+   */
   note(view: MemberView, reign: Reign | null, nowMs: number): void {
     const { postgres } = view;
     const { streamMs, diskMs } = patienceOf(view.state.spec);

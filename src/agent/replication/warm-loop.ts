@@ -1,4 +1,7 @@
-/** On a standby that may become primary: has the supervisor read the primary's hot blocks into the kernel's cache. */
+/**
+ * Warms the cache of a standby that may become primary. The loop fetches the primary's list of hot blocks,
+ * and has the supervisor read those blocks into the kernel's page cache.
+ */
 
 import { defined } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
@@ -20,11 +23,20 @@ export interface WarmLoopOptions extends OwnMember {
   readonly ask: Ask;
 }
 
-/** Replay, readers and backups push blocks out, also while the list stays the same. */
+/**
+ * The interval between checks of the cache. Replay, queries and backups evict blocks even while the list
+ * stays the same.
+ */
 const RECHECK_MS = 300_000;
-/** The rest of the memory that is left for files stays with the standby's own readers and its WAL. */
+/**
+ * The share of the memory available for the page cache that hot blocks may take. The rest is for the
+ * standby's own queries and its WAL.
+ */
 const MEMORY_SHARE = 0.75;
-/** The loop can stop after each step, so a step is short even on a slow disk. */
+/**
+ * The most runs of adjacent blocks in one request to the supervisor. The loop can stop only between requests,
+ * so a request must be short even on a slow disk.
+ */
 const STEP_RUNS = 32;
 
 export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
@@ -34,6 +46,7 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
   readonly retryMs = [2_000, 60_000] as const;
   readonly reports = () => ({ cache: this.#offer === null ? null : this.#cache });
   #cache: CacheStatus | null = null;
+  /** The time from which blocks that are already cached are read again. */
   #touchAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
@@ -49,7 +62,10 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
     return member !== undefined && whyNeverPrimary(spec, member) === null && isOpen(status()?.postgres);
   }
 
-  /** Null: this member has no list to read. */
+  /**
+   * The primary, and the time of the list of hot blocks that it offers. Null if this member has no list to
+   * read.
+   */
   get #offer(): { readonly primaryId: MemberId; readonly listedAt: string } | null {
     const { selfId, consensus } = this.options;
     const { reign } = consensus.state;
@@ -75,7 +91,10 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
     return RECHECK_MS;
   }
 
-  /** If the list is replaced meanwhile, its rest is that of the new one, which starts another turn anyway. */
+  /**
+   * Fetches the primary's list in batches. If the primary replaces the list meanwhile, the later batches come
+   * from the new list. That is harmless, because a new list starts another iteration anyway.
+   */
   async #fetch(primaryId: MemberId): Promise<readonly HotPart[]> {
     for (const parts: HotPart[] = []; ; ) {
       const batch = await this.options.ask(primaryId, HOT_BLOCKS, { from: parts.length });
@@ -85,12 +104,19 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
     }
   }
 
-  /** Clients will ask a new primary for the hottest blocks at once. Reading the others would only take the disk from them. */
+  /**
+   * Checks whether to continue with a tier of the list. After a promotion only the hottest tier is finished,
+   * because clients will need those blocks at once. Reading the other tiers would only compete with clients
+   * for the disk.
+   */
   #goesOn(tier: number): boolean {
     return tier === 0 ? this.#isOn : this.#offer !== null;
   }
 
-  /** Goes through the list, hottest first, until the memory is full. */
+  /**
+   * Yields the missing and the cached blocks of each file part, hottest tier first, until the share of memory
+   * is used up.
+   */
   async *#plans(parts: readonly HotPart[]): AsyncGenerator<PartPlan & { readonly tier: number }> {
     const { supervisor } = this.options;
     let plannedBytes = 0;
@@ -110,7 +136,10 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
     }
   }
 
-  /** @returns whether nothing is missing. */
+  /**
+   * Measures how much of the list is cached, for the member's status.
+   * @returns true if no block is missing.
+   */
   async #measure(parts: readonly HotPart[], listedAt: string): Promise<boolean> {
     const cache = { listedAt, wantedBytes: 0, cachedBytes: 0, isMemoryShort: false };
     for await (const { missing, cached, isCut } of this.#plans(parts)) {
@@ -118,14 +147,15 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
       cache.cachedBytes += bytesOf(cached);
       cache.isMemoryShort = isCut;
     }
-    // Without an offer the count has ended early.
+    // If the list was withdrawn meanwhile, the count has stopped early, and is not reported.
     this.#cache = this.#offer === null ? null : cache;
     return cache.cachedBytes === cache.wantedBytes;
   }
 
   /**
-   * The kernel evicts first what was read once and long ago, which would be the hottest blocks. So cached blocks are read again, but only as
-   * often as reads at the limited rate could replace them all.
+   * Reads the missing blocks at a limited rate. The kernel first evicts blocks that were read only once and
+   * long ago, which would be the hottest blocks. So cached blocks are read again too, but only as often as
+   * reads at the limited rate could replace them all.
    */
   async #read(parts: readonly HotPart[]): Promise<void> {
     const { supervisor, clock } = this.options;

@@ -1,6 +1,8 @@
 /**
- * The member's loop for break-glass access. It is separate from the loop for PostgreSQL's role, so it never delays a failover. It
- * looks, decides (`decision/roles/decide-break-glass.ts`), acts, and looks again. The supervisor does what must happen in time.
+ * The member's loop for break-glass access. It is separate from the loop that manages PostgreSQL, so it never
+ * delays a failover. Each iteration reads the supervisor's grants and the roles, decides
+ * (`decision/roles/decide-break-glass.ts`), acts, and reads the grants again. Whatever must happen on time is
+ * the supervisor's job.
  */
 
 import { unreachable } from "../../base/assert.ts";
@@ -26,7 +28,7 @@ import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { Reread, walSignOf } from "../status/reread.ts";
 
-/** The break-glass roles on the local primary. Each method rejects on failure. */
+/** Manages the break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
   look(): Promise<readonly BreakGlassRole[]>;
   open(role: string, verifier: string, validUntilMs: number): Promise<void>;
@@ -38,11 +40,17 @@ export interface BreakGlassLoopOptions extends OwnMember {
   readonly roles: BreakGlassRolesPort;
 }
 
-/** While a grant is open or has just ended. */
+/**
+ * The interval while a grant has not ended, while a check of the roles is pending, or while there is a
+ * problem.
+ */
 const ATTENTIVE_MS = 500;
-/** A role can come with a clone, from a backup, or by hand, so the member looks this often if WAL was written. */
+/**
+ * The interval at all other times. A break-glass role can arrive with a clone, from a backup, or by hand, so
+ * the member checks this often if WAL was written.
+ */
 const CALM_MS = 10_000;
-/** Failed steps are not repeated in every turn. */
+/** The wait after a failed step, so that the step is not repeated at the short interval. */
 const AGAIN_MS = 3_000;
 const NOTE_DEADLINE_MS = 10_000;
 
@@ -51,22 +59,32 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   readonly needsPostgres = true;
   readonly retryMs = AGAIN_MS;
   readonly reports = () => ({ breakGlass: this.#status });
-  /** When this member first knew each grant to be open, by the monotonic clock. */
+  /** For each grant, when this member first knew it to be open, by the monotonic clock. */
   readonly #knownSinceMs = new Map<string, number>();
-  /** Null: there is nothing to report. */
+  /** Null if there is neither a grant nor a problem to report. */
   #status: BreakGlassStatus | null = null;
-  /** This member is becoming primary, or is, and has not checked the roles in its data yet. */
+  /**
+   * True while this member is appointed primary, but its PostgreSQL accepts no writes yet, so that the roles
+   * in its data could not be checked.
+   */
   #isLookOwed = false;
-  /** Roles that gained superuser power, by the break-glass role of that time. They must be reported. */
+  /**
+   * For each removed break-glass role, the roles that gained the rights of a superuser while it existed. An
+   * entry stays until it is recorded in the cluster state.
+   */
   readonly #leftBehind = new Map<string, readonly string[]>();
-  /** Of a look that has found no grant and no role. */
+  /**
+   * Remembers the last check that found no grant and no role, so that the check is skipped while nothing
+   * changes.
+   */
   readonly #nothing = new Reread();
 
   wakesOn(): string {
-    // A grant's time begins when it becomes known, also during a long turn.
+    // A grant's duration runs from when the member learns of it, even if that is during a long iteration.
     this.#noteOpen();
     const { breakGlass, reign } = this.options.consensus.state;
-    // Only a promoted member has roles to look at. The others leave their supervisors to the failover.
+    // Only a promoted member has roles to check. A new epoch does not wake the other members' loops, so that
+    // their supervisors are free for the failover.
     const isPromoted = reign?.primaryId === this.options.selfId && reign.lineage !== null;
     return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
   }
@@ -92,7 +110,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     let isNothing = false;
     try {
       const guarded = await this.#guarded();
-      // A supervisor that does not know grants does not know records of local access either.
+      // A supervisor that is too old to know grants does not know the records of local access either.
       if (guarded !== null) await this.#noteLocalAccess();
       const steps = await this.#decide(guarded);
       const failures = await this.#performAll(steps);
@@ -111,7 +129,10 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     return isCalm ? CALM_MS : ATTENTIVE_MS;
   }
 
-  /** Changes with whatever may bring a grant or a role. A standby's roles are not looked at. */
+  /**
+   * Returns a text that changes with anything that may bring a new grant or role, or null if PostgreSQL shows
+   * no WAL position. A standby's WAL is ignored, because its roles are not checked.
+   */
   #sign(): string | null {
     const status = this.options.status();
     const wal = walSignOf(status);
@@ -121,7 +142,10 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     return `${this.wakesOn()} ${server}`;
   }
 
-  /** Reports local access on this host to the cluster. The file of each record stays until that is committed. */
+  /**
+   * Records the local access on this host in the cluster state. The file of each record stays in place until
+   * its command is committed.
+   */
   async #noteLocalAccess(): Promise<void> {
     const { consensus, selfId, log } = this.options;
     try {
@@ -133,7 +157,10 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     }
   }
 
-  /** Reported once, however often the removal of the role is tried. */
+  /**
+   * Records the roles that gained the rights of a superuser during a grant. The command's id is fixed, so
+   * they are recorded once, however often the removal of the break-glass role is tried.
+   */
   async #noteLeftBehind(): Promise<void> {
     const { consensus, selfId, clock, log } = this.options;
     const by = memberName(consensus.state, selfId);
@@ -148,11 +175,17 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     }
   }
 
+  /**
+   * Returns the supervisor's unreported records of local access.
+   * @param told the ids of records that the cluster state has, which the supervisor moves away.
+   */
   async #localAccess(told: readonly string[]): Promise<readonly LocalAccess[]> {
     return (await ask(this.options.supervisor, { kind: "list-local-access", told })).localAccess;
   }
 
-  /** With a fixed id, so that a repeated command takes effect once. */
+  /**
+   * Proposes a record of local access. The command's id is fixed, so a repeated command takes effect once.
+   */
   async #propose(change: Change): Promise<void> {
     const { consensus, clock, log } = this.options;
     if (change.kind !== "note-local-access" || !isUnderstoodByAll(consensus.state, change)) return;
@@ -168,6 +201,10 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     this.#status = grants.length === 0 && problem === null ? null : { grants, problem };
   }
 
+  /**
+   * Returns the grants whose expiry the supervisor enforces, or null if the supervisor is too old to know
+   * grants.
+   */
   async #guarded(): Promise<readonly GuardedStatus[] | null> {
     const response = await ask(this.options.supervisor, { kind: "look", isPatient: true });
     return response.look.breakGlass ?? null;
@@ -187,7 +224,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     return decideBreakGlass({ ...view, isPrimary, roles: isPrimary ? await roles.look() : null });
   }
 
-  /** A failed step does not prevent the others. @returns what failed. */
+  /** Performs all steps, even if one fails. @returns a message for each failed step. */
   async #performAll(steps: readonly BreakGlassStep[]): Promise<readonly string[]> {
     const failures: string[] = [];
     for (const step of steps) {

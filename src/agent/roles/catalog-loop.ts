@@ -1,6 +1,14 @@
 /**
- * Keeps roles and databases as they are declared, on the primary's member: what is done there replicates. Beside the member's
- * own loop, so that a catalog that is locked holds up nothing else.
+ * Keeps roles and databases as they are declared (`roadmap/0007-declared-roles.md`). Only the primary's
+ * member does this, and replication brings the changes to the standbys. The loop is separate from the
+ * member's main loop, so that a locked catalog delays nothing else.
+ *
+ * Each check reads a cheap fingerprint of the shared catalogs. If something has changed or is due, the loop
+ * reads the catalogs, plans the statements, runs them, and checks again. Only a check that changes nothing
+ * publishes the state of the declarations.
+ *
+ * A difference in a declaration that was already in effect is drift: somebody has changed the object by hand.
+ * Drift is reverted, or with the policy `report` only reported.
  */
 
 import type { Epoch } from "../../base/ids.ts";
@@ -45,30 +53,43 @@ export interface CatalogLoopOptions extends OwnMember {
   readonly watch: Pick<SubscriptionWatch, "troubles" | "isAnyUnwell" | "noteLeft">;
 }
 
-/** How soon a change by hand is noticed. */
+/** The interval between checks, which is how soon a manual change is noticed. */
 const LOOK_MS = 5_000;
-/** What is in a database shows in no catalog that all share: it is looked for this often. */
+/** How often the contents of databases are read. The shared catalogs do not show changes of them. */
 const INSIDE_MS = 60_000;
-/** While a subscription or a slot is not as declared: its publisher may be back, or its table emptied. */
+/**
+ * How often the contents of databases are read while a declaration is pending, or a subscription or slot has
+ * a problem. The publisher may be back, or a conflicting table may have been emptied.
+ */
 const TROUBLED_MS = 5_000;
 const TROUBLES_MAX = 10;
 const REFUSALS_MAX = 5;
-/** Until restored data is promoted: its subscriptions may run until this loop sees that. */
+/**
+ * The interval while restored data waits for its promotion. It is short, because the restored subscriptions
+ * may run until this loop sees the promotion and pauses them.
+ */
 const PROMOTION_MS = 20;
 const PASSING_RETRY_MS = 2_000;
-/** Somebody may have mended what made it impossible, and no catalog of ours shows it. The waits double. */
+/**
+ * The first wait before an impossible step is tried again. Somebody may have removed the cause in a way that
+ * the fingerprint does not show. The wait doubles with each failure.
+ */
 const IMPOSSIBLE_RETRY_MS = 20_000;
 const IMPOSSIBLE_RETRY_MS_MAX = 320_000;
 const CORRECTED_MAX = 20;
-/** So many names are told in one line of the log. */
+/** The maximum number of names in one log line or event. */
 const NAMES_LOGGED = 10;
 
+/**
+ * What a check saw that had nothing left to do. `atMs` is its time by the monotonic clock, and `now` by
+ * PostgreSQL's clock.
+ */
 interface Settled {
   readonly revision: number;
   readonly fingerprint: string;
   readonly atMs: number;
   readonly now: string;
-  /** The overlaps of passwords that were over. */
+  /** The roles whose old password had expired, as `endedOverlaps` returns them. */
   readonly ended: string;
 }
 
@@ -77,6 +98,7 @@ interface Failed extends CatalogFailure {
   readonly retryAtMs: number;
 }
 
+/** The failure of a step that PostgreSQL accepts, but that is due again afterwards. */
 const IN_VAIN: CatalogFailure = {
   isPassing: false,
   message:
@@ -91,28 +113,46 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   readonly atStop = "interrupt";
   readonly retryMs = PASSING_RETRY_MS;
   readonly reports = () => ({ declared: this.status });
-  /** What was found when there was nothing to do any more: until one of the two changes, there is nothing again. */
+  /**
+   * The last check that had nothing left to do. While its fingerprint and revision stay the same, the shared
+   * catalogs need not be read again.
+   */
   #settled: Settled | null = null;
-  /** Everything that was said up to here was in force once: what differs now, somebody changed. */
+  /**
+   * The revision up to which the declarations were in effect once. If one of them differs now, somebody has
+   * changed the object by hand.
+   */
   #inForce = 0;
   #failed = new Map<string, Failed>();
-  /** What the last look carried out. */
+  /** The keys of the steps that the last check applied. */
   #done: ReadonlySet<string> = new Set();
-  /** How often each step was carried out since the last look that found nothing to do: two steps may undo each other. */
+  /**
+   * How often each step was applied since the last check that had nothing left to do. The count detects two
+   * steps that undo each other.
+   */
   readonly #times = new Map<string, number>();
-  /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
+  /**
+   * The subscriptions that a restore has paused, according to the replication origins that mark them in the
+   * data. Null if they have not been read yet.
+   */
   #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
-  /** The targets of drops while the cluster state cannot hold them. Null: there was no look in this reign. */
+  /**
+   * The OIDs that the declared drops refer to, while the feature level is too low to record them in the
+   * cluster state. Null if there was no check since this member became primary.
+   */
   #ownTargets: DropTargets | null = null;
   #report = NOTHING;
   #refusals: readonly Refusals[] = [];
 
-  /** What was found last; only while this member's PostgreSQL is primary. */
+  /** The result of the last check. It is empty unless this member's PostgreSQL is the primary. */
   get report(): DeclaredReport {
     return this.#report;
   }
 
-  /** Null: nothing is declared or paused, or this member is not the one that cares for it. */
+  /**
+   * Null if this member is not the primary, or if nothing is declared and no subscription is paused or has a
+   * problem.
+   */
   get status(): DeclaredStatus | null {
     const { revision, problems } = this.#report;
     const marked = this.#paused?.marked ?? [];
@@ -141,13 +181,18 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     });
   }
 
-  /** What logical replication does on this primary now. Rejects if PostgreSQL does not answer. */
+  /**
+   * Returns the present state of logical replication on this primary. Rejects if PostgreSQL does not answer.
+   */
   replication(): Promise<ReplicationReport> {
     const { consensus, catalog } = this.options;
     return catalog.replication(consensus.state.spec.declared?.databases ?? {});
   }
 
-  /** What these changes of publications would do, by database. Rejects if PostgreSQL does not answer. */
+  /**
+   * Predicts the effects of these changes of publications, which are given by database. Rejects if PostgreSQL
+   * does not answer.
+   */
   async foresee(
     changes: Readonly<Record<string, PublicationChanges>>,
   ): Promise<readonly PublicationEffects[]> {
@@ -193,7 +238,11 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return isIdle ? { until: () => !servesWrites(this.options) } : pauseMs;
   }
 
-  /** Only a restore adds marks, and it begins a reign: where none is left, PostgreSQL is not asked again. */
+  /**
+   * Pauses the subscriptions after a restore, and reads which are still paused. Only a restore pauses
+   * subscriptions this way, and it starts a new epoch. So once none is paused, PostgreSQL is not queried
+   * again in that epoch.
+   */
   async #keepPaused(): Promise<void> {
     const { consensus, catalog } = this.options;
     const { reign, restorePause } = consensus.state;
@@ -202,7 +251,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#paused = { epoch, marked: await catalog.keepPaused(restorePause ?? null) };
   }
 
-  /** @returns milliseconds until the next look. */
+  /**
+   * Compares the declarations with the catalogs, and applies the steps that are due.
+   * @returns the milliseconds until the next check.
+   */
   async #look(declared: DeclaredSpec): Promise<number> {
     const { catalog, clock, consensus } = this.options;
     const held = heldSubscriptions(consensus.state.restorePause, this.#paused?.marked ?? []);
@@ -231,7 +283,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const wanted = planCatalog(declared, observed, held, slotsBeforeLoss, featureLevel);
     const plan = withDropsGuarded(wanted, declared, observed, targets);
     const { due, drifted } = this.#sort(plan, declared);
-    // What was read before is not what is there now: only a look that finds nothing to do is the last, and is told.
+    // After a change the observed catalogs are out of date, so the check is repeated at once. Only a check
+    // that changes nothing publishes its result.
     if (await this.#carryOut(due, declared)) return 0;
     this.#publish(plan, drifted, declared);
     this.#refusals = [...inside.keys()].flatMap((name) => this.#refusalsIn(name, observed));
@@ -248,7 +301,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return Math.max(PASSING_RETRY_MS, Math.min(LOOK_MS, this.#retryAtMs() - clock.nowMs()));
   }
 
-  /** While a database cannot be read, what was found before still holds. */
+  /**
+   * Returns the published tables of a database on which PostgreSQL refuses updates or deletes because of
+   * their replica identity. While the database cannot be read, the previous finding remains valid.
+   */
   #refusalsIn(name: string, { databases }: ObservedCatalog): readonly Refusals[] {
     const inside = databases.get(name)?.inside;
     if (inside === null) return this.#refusals.filter(({ database }) => database === name);
@@ -256,12 +312,16 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return found.filter(({ count }) => count > 0);
   }
 
-  /** Has the targets of new drops agreed on. Rejects without a quorum, so the look is repeated. */
+  /**
+   * Records in the cluster state which OID each new drop refers to, and returns the targets of all drops.
+   * Rejects without a Raft majority, so that the check is repeated.
+   */
   async #dropTargets(declared: DeclaredSpec, observed: ObservedCatalog): Promise<DropTargets> {
     const { consensus } = this.options;
     const { featureLevel, dropTargets = {}, declaredInForce = 0 } = consensus.state;
     if (featureLevel < DROP_TARGETS_LEVEL) {
-      // Only this member's memory has them, so a drop that is older than its first look may be done.
+      // Only this member's memory has the targets. A drop that was declared before its first check may have
+      // been applied already, so it gets no target.
       const isFirst = this.#ownTargets === null;
       const found = newTargets(declared, observed, this.#ownTargets ?? {}, () => isFirst);
       this.#ownTargets = { ...this.#ownTargets, ...found };
@@ -278,7 +338,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return { ...targets, ...consensus.state.dropTargets };
   }
 
-  /** Somebody did something to the catalogs: it may be what was in the way. */
+  /**
+   * Shortens the waits of the impossible steps. Somebody has changed the catalogs, which may have removed the
+   * obstacle.
+   */
   #hurry(): void {
     for (const [key, failed] of this.#failed) {
       if (failed.isPassing || failed.pauseMs <= IMPOSSIBLE_RETRY_MS) continue;
@@ -295,6 +358,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     );
   }
 
+  /** Returns the steps to run now, and the steps that are held back because drift is only to be reported. */
   #sort(
     { steps }: CatalogPlan,
     declared: DeclaredSpec,
@@ -316,15 +380,20 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return { due, drifted };
   }
 
-  /** Time or a publisher made it due since the last look that found nothing to do: it was as it should be then. */
+  /**
+   * Checks whether the step became due through the passing of time or a change on a publisher, since the last
+   * check that had nothing left to do. Such a step is no drift.
+   */
   #isNewlyDue({ dueAt, isUpkeep }: CatalogStep): boolean {
-    // A recovery's epoch is its time. The data may have had later rotations than the recovered state knows, or a mirrored one.
+    // The `epochFloor` of a recovery is its wall-clock time. An expiry before the recovery is not treated as
+    // new, because the data may have had later password rotations than the recovered state knows. The same
+    // holds for a state that was mirrored from another site.
     const { epochFloor = 0, declaredUnsureAtMs = 0 } = this.options.consensus.state;
     const recoveredAt = new Date(Math.max(epochFloor, declaredUnsureAtMs)).toISOString();
     return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? recoveredAt));
   }
 
-  /** @returns whether anything was changed. */
+  /** Runs the steps, and remembers which ones failed. @returns whether anything was changed. */
   async #carryOut(due: readonly CatalogStep[], declared: DeclaredSpec): Promise<boolean> {
     if (due.length === 0) {
       this.#done = new Set();
@@ -341,7 +410,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const hasChangedExtensions = tried.some((step, index) => isExtension(step) && results[index] === null);
     const done: CatalogStep[] = [];
     for (const [index, step] of [...tried, ...vain].entries()) {
-      // Again at once, and again: that would never end.
+      // A step that is still due after it was applied is treated as failed. Otherwise it would be repeated
+      // for ever.
       const failure = index < tried.length ? (results[index] ?? null) : IN_VAIN;
       const key = keyOf(step, declared);
       if (failure === null) {
@@ -350,7 +420,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
         done.push(step);
         continue;
       }
-      // An extension may need another one, which came after it. The next look follows at once.
+      // The extension may require another extension that was created after it. The next check follows at
+      // once, and tries again.
       if (isExtension(step) && !failure.isPassing && hasChangedExtensions) continue;
       const before = this.#failed.get(key);
       const pauseMs = pauseAfter(failure, before);
@@ -364,7 +435,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return done.length > 0;
   }
 
-  /** What was done, and what of it somebody had changed. */
+  /** Logs the applied steps, and adds those that reverted a manual change to the report. */
   #tell(done: readonly CatalogStep[], declared: DeclaredSpec): void {
     const { clock, log } = this.options;
     if (done.length === 0) return;
@@ -390,7 +461,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     log.info("declared.applied", { statements: done.length, names: names.slice(0, NAMES_LOGGED) });
   }
 
-  /** Whoever creates a role that the spec declares absent must be able to find out where it went. */
+  /**
+   * Records an event for the dropped roles. Whoever creates a role that the spec declares as absent must be
+   * able to find out why it disappeared.
+   */
   #tellDropped(done: readonly CatalogStep[], declared: DeclaredSpec): void {
     const all = done.flatMap(({ item, statement }) =>
       statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce !== true
@@ -425,7 +499,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     };
   }
 
-  /** Has it agreed that everything of this revision was in force: what differs later is drift. */
+  /**
+   * With the drift policy `report`, records in the cluster state that this revision was in effect, once
+   * nothing is pending. Any later difference is drift, also for the next primary.
+   */
   async #note({ drift, revision }: DeclaredSpec): Promise<void> {
     const { consensus } = this.options;
     const isDue = drift === "report" && (consensus.state.declaredInForce ?? 0) < revision;
@@ -433,6 +510,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       await proposeFound(this.options, { kind: "note-declared", revision });
   }
 
+  /**
+   * Forgets all findings and closes the sessions, because this member is not the primary or nothing is
+   * declared.
+   */
   async #rest(): Promise<void> {
     if (this.#report !== NOTHING) await this.options.catalog.close();
     this.#settled = null;
@@ -460,7 +541,10 @@ function sinceOf({ item }: CatalogStep, declared: DeclaredSpec): number {
   return role?.since ?? 0;
 }
 
-/** A declaration that is sent again is tried again. */
+/**
+ * Returns the key under which a step's attempts are remembered. It contains the declaration's generation, so
+ * a declaration that is sent again is tried again at once.
+ */
 function keyOf(step: CatalogStep, declared: DeclaredSpec): string {
   return `${sinceOf(step, declared)} ${JSON.stringify(step.statement)}`;
 }

@@ -1,6 +1,7 @@
 /**
- * Tells the cluster which roles on the server can do what a superuser can: rules for connections that were said without the scope `admin`
- * let those in by a password only. On the primary's member, from feature level 5 on.
+ * Records in the cluster state which roles on the server have the rights of a superuser. `pg_hba.conf` rules
+ * that were set without the scope `admin` admit such roles only with a password. The loop works on the
+ * primary's member, from feature level 5 on.
  */
 
 import { hashJson } from "../../base/json-hash.ts";
@@ -16,7 +17,7 @@ export interface PowerfulRolesLoopOptions extends OwnMember {
   readonly catalog: Pick<CatalogPort, "glance" | "read" | "close">;
 }
 
-/** While a rule depends on it. */
+/** The interval while a rule that was set without the scope `admin` depends on the list. */
 const ATTENTIVE_MS = 1_000;
 const CALM_MS = 60_000;
 
@@ -25,7 +26,10 @@ export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implem
   readonly needsPostgres = true;
   readonly atStop = "interrupt";
   readonly retryMs = ATTENTIVE_MS;
-  /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
+  /**
+   * The fingerprint of the catalogs and the revision of the declarations for which the recorded list was last
+   * found correct. Null if the list must be compared again.
+   */
   #settled: string | null = null;
   #isOpen = false;
 
@@ -62,7 +66,7 @@ export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implem
     if (seen === this.#settled) return;
     const roles = powerfulWithGroups(await catalog.read(new Map()), spec.declared?.roles);
     const isAgreed = powerfulRoles !== undefined && hashJson(roles) === hashJson(powerfulRoles);
-    // What could not be agreed on is found again by the next look.
+    // If the proposal fails, the next check finds the difference again.
     this.#settled = isAgreed ? seen : null;
     if (!isAgreed) await proposeFound(this.options, { kind: "record-powerful-roles", roles });
   }

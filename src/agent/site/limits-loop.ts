@@ -1,4 +1,7 @@
-/** The leader of a following site raises the limits that standbys share to the writing site's, by the requests that a person would send. */
+/**
+ * On the Raft leader of a standby cluster, raises the standby limits (`STANDBY_LIMITS`) to those of the
+ * primary site. It sends the same API requests that an operator would.
+ */
 import type { Result } from "../../base/result.ts";
 import { limitsHeardIn, siteLimitsOf } from "../../cluster/site/site-limits.ts";
 import { decideRaise, type LimitsStep } from "../../decision/site/decide-limits.ts";
@@ -17,7 +20,7 @@ export interface LimitsLoopOptions extends OwnMember {
 }
 
 const TURN_MS = 500;
-/** After a refusal, which goes into the audit trail. */
+/** The pause after a refused request. It is long because each refusal is recorded in the audit trail. */
 const REFUSED_MS = 30_000;
 const WHY_LENGTH_MAX = 600;
 
@@ -29,7 +32,10 @@ export class LimitsLoop extends LoopBase<LimitsLoopOptions> implements SideLoop 
     const isSame = step !== null && step.kind !== "wait" && step.occasion === this.#last?.occasion;
     return { whyNotRaised: isSame ? this.#last?.whyNot : null };
   };
-  /** The last request. A restart that was begun is not repeated for the same occasion: a person may have cancelled it. */
+  /**
+   * The outcome of the last request. A restart that was started is not repeated for the same `occasion`,
+   * because an operator may have cancelled it.
+   */
   #last: {
     readonly occasion: string;
     whyNot: string | null;

@@ -1,6 +1,7 @@
 /**
- * The leader's side of the exchange with the other site: it says what this site has committed, commits what the other has, and copies the
- * writing site's roles and rules. Without a link it sets no timer.
+ * Runs the Raft leader's side of the exchange with the linked site. It reports what this site has committed,
+ * and commits what the other site reports. In a standby cluster it also copies the primary site's declared
+ * roles and `pg_hba.conf` rules. Without a link the loop sets no timer.
  */
 
 import { messageOf } from "../../base/message-of.ts";
@@ -26,7 +27,7 @@ import { leads, type OwnMember, propose } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-/** Asks the member of the other site at this address, and gives up after the deadline. */
+/** Sends a request to the other site's member at this address, and gives up after the deadline. */
 export type Exchange = (
   link: Link,
   address: string,
@@ -38,45 +39,60 @@ export interface LinkLoopOptions extends OwnMember {
   readonly exchange: Exchange;
 }
 
+/** The interval of the exchange while the other site has acknowledged this site's report. */
 const CALM_MS = 1_000;
-/** While the other site lacks this one's report. The pause grows with a tenth of the wait, up to `CALM_MS`. */
+/**
+ * The shortest interval, used while the other site has not acknowledged this site's report. The interval is a
+ * tenth of the time waited so far, up to `CALM_MS`.
+ */
 const URGENT_MS = 5;
-/** With news to tell, all members are asked if the usual one has not answered by then. */
+/**
+ * If the other site's leader has not answered within this time, the next iteration asks all of its members.
+ */
 const ALONE_MS = 50;
-/** While every member refuses the link: each refusal goes into its audit trail. */
+/**
+ * The interval while every member of the other site refuses the link. It is long because each refusal is
+ * recorded in that site's audit trail.
+ */
 const REFUSED_MS = 30_000;
 const EXCHANGE_MS = 2_000;
 const MIRROR_MS = 60_000;
 const PROPOSAL_MS = 5_000;
 
-/** What a leader knows of the other site. */
+/** What this leader knows of its exchange with the other site. */
 interface Contact {
   readonly linkId: string;
   readonly sinceMs: number;
-  /** By address: since when a request is under way. */
+  /** The start time of each request in flight, by address. */
   readonly asking: Map<string, number>;
   readonly failures: Map<string, SiteFailure>;
-  /** The other site's leader, while it answers. */
+  /** The address of the other site's leader, as long as it answers. Null otherwise. */
   favourite: string | null;
   last: { readonly word: SiteWord; readonly atMs: number } | null;
-  /** Since when the other site is not known to have this one's report. */
+  /** Since when the other site has not acknowledged this site's report. Null if it has. */
   untoldSinceMs: number | null;
   isMirroring: boolean;
   whyNotMirrored: string | null;
-  /** The status's problem that the log has last. */
+  /** The link's problem that was logged last. Null if there is none. */
   logged: string | null;
 }
 
 export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   readonly name = "site-link";
-  /** Requests that are under way end by their deadlines, and their answers are dropped. */
+  /**
+   * A stop does not wait for requests in flight. They finish by their deadlines, and their answers are
+   * dropped.
+   */
   readonly atStop = "leave";
   readonly reports = () => ({ link: this.status });
-  /** Null: this member does not lead, or no site is linked. */
+  /** Null if this member is not the Raft leader, or no site is linked. */
   #contact: Contact | null = null;
   #isStopped = false;
 
-  /** The text changes when this member begins to lead. A loop that rests would wait for half a second first. */
+  /**
+   * The returned text also changes when this member becomes the leader. That starts an iteration at once,
+   * whereas an idle loop would first wait for half a second.
+   */
   wakesOn(): string {
     const link = this.#link;
     if (link === null) return "";
@@ -89,7 +105,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     this.#contact = null;
   }
 
-  /** Null: this member does not lead, or no site is linked. */
+  /** The link's status. Null if this member is not the Raft leader, or no site is linked. */
   get status(): LinkStatus | null {
     const stream = this.#stream;
     if (stream === null) return null;
@@ -120,7 +136,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     const { systemIdentifier } = this.options.consensus.state;
     if (last.word.isUpgrading === true)
       return { heardAgoMs, lagBytes: null, problem: null, isUpgrading: true };
-    // Positions of two majors say nothing about each other.
+    // WAL positions of two different major versions cannot be compared.
     if (theirs !== null && (theirs.systemIdentifier ?? systemIdentifier) !== systemIdentifier) {
       const keptUpTo = { timeline: theirs.timeline, lsn: theirs.lsn };
       return { heardAgoMs, lagBytes: null, problem: whyNotMirrored, keptUpTo };
@@ -137,7 +153,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     };
   }
 
-  /** Null: there is none, or this member does not lead. */
+  /** The link. Null if there is none, or this member is not the Raft leader. */
   get #link(): Link | null {
     return leads(this.options) && !this.#isStopped ? (this.options.consensus.state.link ?? null) : null;
   }
@@ -149,7 +165,8 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     if (link?.other == null || word === null) {
       this.#contact = null;
       if (link !== null) return this.#awaitUse(link);
-      // A new leader may have a handover to go on with, so a member of a linked site does not rest.
+      // A new leader may have to continue a site switchover without delay, so on a member of a linked site
+      // the loop never goes idle.
       return consensus.state.link == null ? { until: () => consensus.state.link != null } : REFUSED_MS;
     }
     const nowMs = clock.nowMs();
@@ -178,7 +195,10 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     return Math.min(CALM_MS, Math.max(URGENT_MS, (nowMs - contact.untoldSinceMs) / 10));
   }
 
-  /** The token is the password of the link's role until a site has used it, so an unused link goes when its token expires. */
+  /**
+   * Waits for a site to use the link, and removes the unused link when its token expires. Until a site has
+   * used it, the token is the password of the link's role.
+   */
   async #awaitUse({ id: linkId, expiresAtMs }: Link): Promise<Pause> {
     const leftMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.options.clock.wallMs();
     if (leftMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
@@ -198,7 +218,8 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     }
     if (answer.ok) {
       contact.failures.delete(address);
-      // A member that is cut off from its leader answers too, with old news.
+      // A member that is cut off from its leader answers too, but with outdated information. So the leader's
+      // answer is preferred.
       if (isLeader || contact.favourite === null) contact.last = { word: answer.value, atMs: clock.nowMs() };
       const { featureLevel } = this.options.consensus.state;
       for (const change of newsIn(this.#link ?? link, answer.value, featureLevel))
@@ -211,6 +232,10 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     } else contact.failures.set(address, answer.error);
   }
 
+  /**
+   * Fetches the primary site's `Mirror` if its hash differs from this site's, and commits the differences
+   * step by step.
+   */
   async #mirror(contact: Contact, address: string, hash: string | null): Promise<void> {
     const { consensus } = this.options;
     const link = this.#link;
@@ -249,7 +274,11 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       .catch((error: unknown) => err({ why: messageOf(error), isRefusal: false }));
   }
 
-  /** @returns why it is not known to be committed. Null: it is. The next exchange brings the same news again. */
+  /**
+   * Proposes a change.
+   * @returns null if it is committed, or else why that is not known. A failure needs no retry here, because
+   * the next exchange brings the same change again.
+   */
   async #commit(by: string, change: Change): Promise<string | null> {
     try {
       const result = await propose(this.options, change, PROPOSAL_MS, by);

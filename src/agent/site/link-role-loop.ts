@@ -1,6 +1,9 @@
 /**
- * On the primary, keeps the other site's role while there is a link. Without one it looks once in each epoch that the role is gone: a restore
- * or a failover may bring it back. On a standby it ends the role's sessions after an unlink, since those would get WAL for good.
+ * Maintains the role with which the other site streams.
+ *
+ * On the primary, the loop keeps the role in place while there is a link. Without a link, it checks once in
+ * each epoch that the role is gone, because a restore or a failover may bring it back. On a standby, it
+ * terminates the role's sessions after an unlink, because they would otherwise receive WAL indefinitely.
  */
 
 import { unlinkedOf } from "../../cluster/site/unlinked.ts";
@@ -14,21 +17,27 @@ export interface LinkRoleLoopOptions extends OwnMember {
   readonly role: Pick<LinkRole, "keep" | "drop" | "endSessions" | "close">;
 }
 
-/** A person may change the role. */
+/** The interval at which the role is checked, because an administrator may change it. */
 const LOOK_MS = 30_000;
-/** A standby has read the rules that keep the role out by then. */
+/** The time within which a standby has reloaded the `pg_hba.conf` rules that reject the role. */
 const RULES_MS = 5_000;
-/** One at once, and one after `RULES_MS`. */
+/**
+ * How many checks on a standby must find no session after an unlink: one at once, and one after `RULES_MS`.
+ */
 const LOOKS = 2;
 
 export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideLoop {
   readonly name = "link-role";
   readonly needsPostgres = true;
-  /** A turn may be waiting for a server that hangs. */
+  /** A stop interrupts the iteration, which may be waiting for a server that hangs. */
   readonly atStop = "interrupt";
-  /** The `#goal` that was reached last. */
+  /** The value of `#goal` for which the role was last brought up to date. */
   #reached = "";
-  /** How often a standby still has to find no session of the role, once the link is gone. PostgreSQL may have run through an unlink without its member. */
+  /**
+   * How many more checks on a standby must find no session of the role, once the link is gone. Checks are
+   * also pending at the start if a removed link is remembered, because PostgreSQL may have run through the
+   * unlink while its member was down.
+   */
   #looksOwed = unlinkedOf(this.options.consensus.state).length === 0 ? 0 : LOOKS;
 
   close(): Promise<void> {

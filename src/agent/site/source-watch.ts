@@ -1,4 +1,7 @@
-/** Looks at the source of a cluster that follows, for the member's status. The head always does, the others only while a stream is missing. */
+/**
+ * Probes the source of a standby cluster, and puts the result into the member's status. The standby leader
+ * always probes. Another member probes only while it or the standby leader is not streaming.
+ */
 
 import type { Epoch } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
@@ -27,14 +30,18 @@ import type { Pause } from "../wakeable-loop.ts";
 
 export interface SourceWatchOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
-  /** The result has changed in more than positions. */
+  /** Called when the result has changed in more than its WAL positions. */
   readonly onNews: () => void;
 }
 
-/** `calm`: the head, while it streams or copies. `searching`: the head, while it does not. `helping`: another member. */
+/**
+ * The pauses between probes. `calm` applies to a standby leader that streams, and to any member during a
+ * clone, a halt or a rollback window. `searching` applies to a standby leader that does not stream, and
+ * `helping` to the other members.
+ */
 const PAUSES_MS = { calm: 5_000, searching: 500, helping: 1_000 } as const;
 
-/** The supervisor's question for all hosts of a source. */
+/** Builds the supervisor request that probes all hosts of a source. */
 export function sourceQuestion(
   state: Pick<ClusterState, "clusterId">,
   source: Source,
@@ -47,14 +54,14 @@ export function sourceQuestion(
 
 export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoop {
   readonly name = "source";
-  /** A look changes nothing, and a silent host takes seconds. */
+  /** A stop does not wait for a probe, which changes nothing and takes seconds if a host is unresponsive. */
   readonly atStop = "leave";
   readonly reports = () => ({ source: this.status });
   #status: SourceStatus | null = null;
   #lastFound: SourceStatus["lastFound"];
   #remembered: { readonly epoch: Epoch; readonly sightings: Sightings } | null = null;
 
-  /** Null: this member does not look now. */
+  /** The result of the last probe. Null if this member is not probing now. */
   get status(): SourceStatus | null {
     return this.options.consensus.state.following == null ? null : this.#status;
   }
@@ -66,19 +73,21 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
       : JSON.stringify([state.following.epoch, this.#duty(), sourceOf(state)]);
   }
 
-  /** Null: it need not look. */
+  /** Returns which of `PAUSES_MS` applies to this member, or null if it need not probe. */
   #duty(): keyof typeof PAUSES_MS | null {
     const { consensus, selfId, status } = this.options;
     const { following } = consensus.state;
     if (following == null) return null;
     const own = status();
     const isStreaming = own?.postgres.kind === "standby" && own.postgres.walReceiver?.status === "streaming";
-    // A stream goes on through a failover of the source, on a timeline that is not recorded yet.
+    // Streaming alone is not enough. A stream continues through a failover of the source, on a timeline that
+    // is not recorded yet.
     const isFed =
       isStreaming &&
       own.promises.walEpoch === following.epoch &&
       own.postgres.timeline === following.history.timeline;
-    // A copy takes hours, and a halt or a way back lasts until a person comes.
+    // A clone takes hours, and a halt or a rollback window lasts until an operator acts, so frequent probes
+    // would not help.
     const canWait =
       own?.work?.kind === "clone" || following.halt !== undefined || wayBackHere(consensus.state) !== null;
     if (following.headId === selfId) return isFed || canWait ? "calm" : "searching";
@@ -101,7 +110,8 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
 
   async #look(state: ClusterState, { epoch }: Following, source: Source): Promise<SourceStatus> {
     const { status, clock, selfId } = this.options;
-    // Before the look: the primary's position is then no older, so a lower one means that it was set back.
+    // The member's status is read before the probe. The primary's position is then at least as recent, so a
+    // lower position means that the source was reset to an earlier state.
     const own = status();
     const lookedAtMs = clock.wallMs();
     const { primary, hosts } = await this.#ask(state, source);
@@ -180,6 +190,10 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
   }
 }
 
+/**
+ * Returns a text that changes with every change of the status that must be published at once. WAL positions
+ * that merely advance do not change it.
+ */
 function gistOf(status: SourceStatus | null): string {
   if (status === null) return "";
   const { epoch, primary, hosts, compared, receivedLsn = 0 } = status;

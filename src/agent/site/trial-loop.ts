@@ -1,4 +1,7 @@
-/** The leader of a cluster that follows has its hosts try what they would need as the writer. Elsewhere it sets no timer. */
+/**
+ * Runs the readiness tests: the Raft leader of a standby cluster has its hosts test what they would need as
+ * the primary site. On any other member the loop sets no timer.
+ */
 
 import { hashJson } from "../../base/json-hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -36,19 +39,28 @@ export interface TrialLoopOptions extends OwnMember {
   ) => Promise<Result<TrialAnswer, SiteFailure>>;
 }
 
-/** Between two comparisons with the writing site, which touch no storage. */
+/**
+ * The interval between two comparisons with the primary site's requirements. These comparisons do not access
+ * storage.
+ */
 const COMPARE_MS = 15_000;
-/** While the storage fails, or a host could not be asked. */
+/**
+ * The interval between storage tests while the storage fails, a host could not be asked, or the archives are
+ * not shown to be separate.
+ */
 const RETRY_MS = 30_000;
 const SILENT = "the primary site does not answer";
 const NEEDS_MS = 5_000;
 const SEEK_MS = 30_000;
-/** A handover asks all members at once, and each of them asks the leader. */
+/**
+ * Requests for a new test within this time share one test. A site switchover asks all members at once, and
+ * each of them asks the leader.
+ */
 const TOGETHER_MS = 250;
 
 export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
   readonly name = "site-trials";
-  /** A turn may wait for storage that hangs. */
+  /** A stop does not wait for the iteration, which may be waiting for storage that hangs. */
   readonly atStop = "leave";
   readonly reports = () => {
     const { trial } = this;
@@ -61,9 +73,9 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
   #needs: HandoverNeeds | null = null;
   #storage: { readonly found: StorageFindings; readonly key: string; readonly atMs: number } | null = null;
   #last: { readonly checks: readonly Check[]; readonly atMs: number } | null = null;
-  /** The other site's member that has answered last. */
+  /** The address of the other site's member that answered last. */
   #address: string | null = null;
-  /** Trials never overlap: they write the same files. */
+  /** The queue that keeps tests from overlapping, because they write the same files. */
   #queue: Promise<unknown> = Promise.resolve();
   #fresh: { readonly done: Promise<void>; readonly askedAtMs: number } | null = null;
 
@@ -71,13 +83,16 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     return leads(this.options) && this.options.consensus.state.following != null;
   }
 
-  /** Null: there is none yet, or this member tries nothing. */
+  /** The result of the last test. Null if there is none yet, or this member runs no tests. */
   get trial(): SiteTrial | null {
     if (this.#last === null || !this.#isOn) return null;
     return { checks: this.#last.checks, ageMs: Math.round(this.options.clock.nowMs() - this.#last.atMs) };
   }
 
-  /** The link's own loop finds that out, and slows down where it is refused. */
+  /**
+   * Whether the primary site has answered recently. This relies on `LinkLoop`, which slows down if its
+   * requests are refused.
+   */
   get #isWriterHeard(): boolean {
     return (this.options.status()?.link?.heardAgoMs ?? SITE_SILENT_MS) < SITE_SILENT_MS;
   }
@@ -102,7 +117,8 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
       [this.#needs, this.#storage, this.#last] = [null, null, null];
       return { until: () => this.#isOn };
     }
-    // The hosts are busy taking over, and a server that restarts would be found lacking.
+    // No test runs during a promotion. The hosts are busy with it, and a server that restarts would fail the
+    // test.
     if (this.options.consensus.state.following?.ending !== null) return COMPARE_MS;
     const heard = this.#isWriterHeard ? await this.#askWriter({ wantsNeeds: true }, NEEDS_MS) : err(SILENT);
     const needs = heard.ok ? heard.value.needs : undefined;
@@ -112,7 +128,10 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     return COMPARE_MS;
   }
 
-  /** For a handover. Where the storage is slow, the last result is given with a line that says so. Null: this member tries nothing. */
+  /**
+   * Runs a new test for a site switchover. If the storage is too slow, it returns the last result with an
+   * added check that says so. Returns null if this member runs no tests.
+   */
   async tryAfresh(needs: HandoverNeeds): Promise<SiteTrial | null> {
     if (!this.#isOn) return null;
     const { clock, consensus } = this.options;
@@ -135,7 +154,10 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     return done;
   }
 
-  /** @param unheard why the writing site is not asked. Null: it is. */
+  /**
+   * Tests the storage if that is due, and recomputes all checks.
+   * @param unheard why the primary site is not asked to search its archive, or null if it is asked.
+   */
   async #try(isAfresh: boolean, unheard: string | null): Promise<void> {
     const { ask, clock, consensus } = this.options;
     const key = this.#storageKey();
@@ -153,7 +175,8 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
         snapshot,
         consensus.state.link == null ? null : seek,
       );
-      // The writing site's silence does not part the archives.
+      // A shared archive stays reported while the primary site does not answer, because a missing answer does
+      // not make the archives separate.
       const before = storage?.found.theirs;
       const isStillShared =
         found.theirs?.ok === false && before?.ok === true && before.value.hasFile === true;
@@ -170,7 +193,7 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     this.#last = { checks: checksOf(view), atMs: storage.atMs };
   }
 
-  /** Changes with whatever may move either site's archive. */
+  /** Returns a key that changes with anything that may move either site's archive. */
   #storageKey(): string {
     const { state, observations } = this.options.consensus;
     const hosts = state.members.map(({ id }) => {
@@ -198,7 +221,10 @@ export class TrialLoop extends LoopBase<TrialLoopOptions> implements SideLoop {
     return sought === undefined ? err(whyNotSought) : ok(sought);
   }
 
-  /** One member after the other: each would ask the same primary. */
+  /**
+   * Asks the primary site's members one after the other, until one answers. Asking them in parallel would not
+   * help, because each would ask the same primary.
+   */
   async #askWriter(question: TrialQuestion, deadlineMs: number): Promise<Result<TrialAnswer, string>> {
     const { consensus, exchange } = this.options;
     const [{ link }, word] = [consensus.state, wordOf(consensus)];

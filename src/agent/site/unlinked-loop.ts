@@ -1,4 +1,8 @@
-/** The leader goes on telling the sites that were unlinked that this one took over, and reports those that accept writes all the same. */
+/**
+ * On the Raft leader, keeps reporting to unlinked sites that this site has become the primary site, so that a
+ * former primary site is demoted when it comes back. Unlinked sites that accept writes all the same are
+ * listed in the member's status.
+ */
 import type { Result } from "../../base/result.ts";
 import type { SiteAnswer, SiteFailure } from "../../cluster/site/exchange.ts";
 import type { RivalSite, Unlinked } from "../../cluster/site/link.ts";
@@ -8,20 +12,29 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { LinkLoopOptions } from "./link-loop.ts";
 
-/** A former writer that comes back acknowledges commits for about so long. */
+/**
+ * The interval and the deadline of the requests. A former primary site that comes back acknowledges commits
+ * for about this long.
+ */
 const ASK_MS = 2_000;
-/** Each refusal goes into the other site's audit trail. */
+/**
+ * The interval for a site that refuses the requests. It is long because each refusal is recorded in that
+ * site's audit trail.
+ */
 const REFUSED_MS = 30_000;
 
 export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   readonly name = "unlinked-sites";
-  /** Requests that are under way end by their deadlines. */
+  /** A stop does not wait for requests in flight, which finish by their deadlines. */
   readonly atStop = "leave";
   readonly reports = () => ({ rivalSites: this.status });
-  /** By the link's id. Silence does not end an entry. */
+  /**
+   * The evidence that an unlinked site accepts writes, by the link's id. An entry stays while the site does
+   * not answer.
+   */
   readonly #rivals = new Map<string, { readonly sign: RivalSite["sign"]; readonly atMs: number }>();
 
-  /** Null: there are none, or this member does not lead. */
+  /** The unlinked sites that accept writes. Null if there are none, or this member is not the Raft leader. */
   get status(): readonly RivalSite[] | null {
     const rivals = this.#due.flatMap(({ link: { id: linkId } }) => {
       const sign = this.#rivals.get(linkId)?.sign;
@@ -59,7 +72,11 @@ export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop 
   }
 }
 
-/** A site answers after it has acted on the report. Without a leader it cannot, and its primary runs on. */
+/**
+ * Classifies an unlinked site by the answers of its members. A site answers only after it has acted on the
+ * report, so a site that still has an epoch of its own was not demoted. Without a leader a site cannot act on
+ * the report, and its primary keeps running.
+ */
 function signIn(
   answers: readonly Result<SiteAnswer, SiteFailure>[],
 ): RivalSite["sign"] | "follows" | "silent" {

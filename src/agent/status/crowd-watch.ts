@@ -1,4 +1,7 @@
-/** On the primary: tells when others leave members too few WAL senders or connections, and makes room for one that is kept out. */
+/**
+ * Runs on the primary. It reports when other clients leave too few WAL senders or connections for the
+ * members, and terminates another client's process when a member is refused.
+ */
 
 import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
 import {
@@ -14,20 +17,32 @@ import type { Pause } from "../wakeable-loop.ts";
 
 export interface CrowdWatchOptions extends OwnMember {
   readonly supervisor: Askable;
-  /** Each rejects if the server does not answer. */
+  /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
   readonly server: {
     crowd(deadlineMs: number): Promise<Crowd>;
-    /** False: that process is gone, or at work. */
+    /**
+     * Terminates a WAL sender or an idle session. Returns false if that process is gone, or if the session is
+     * no longer idle.
+     */
     evict(pid: number, deadlineMs: number): Promise<boolean>;
   };
 }
 
 const TURN_MS = 5_000;
-/** While a member waits. A standby tries ten times a second, so it mostly comes before a consumer that was ended. */
+/**
+ * The interval while a member is being refused. A standby retries ten times a second, so it usually
+ * reconnects before the consumer that was terminated.
+ */
 const CLAIMED_MS = 250;
-/** Each turn may cost an application a session. */
+/**
+ * The interval while a member waits only for a connection. It is longer, because each iteration may cost an
+ * application a session.
+ */
 const SESSIONS_MS = 1_000;
-/** A member tells of a refused rewind only until it has started its server again, which takes a moment. */
+/**
+ * How long a refusal is remembered. A member reports a refused rewind only until it has started its server
+ * again, which takes just a moment.
+ */
 const REMEMBERED_MS = 1_500;
 const DEADLINE_MS = 1_000;
 
@@ -36,7 +51,7 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
   readonly needsPostgres = true;
   readonly retryMs = SESSIONS_MS;
   readonly reports = () => ({ crowding: this.#crowding });
-  /** Null: there is room, or this is no primary. */
+  /** The shortages on this primary. Null if there are none, or if this member is not the primary. */
   #crowding: Crowding | null = null;
   #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
   #crowdedOut: { readonly member: string; readonly atMs: number } | null = null;
@@ -46,7 +61,10 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
     this.#refusedMember();
   }
 
-  /** Asked at each change in consensus too. Null: nobody has just been refused for too many clients. */
+  /**
+   * Returns the name of a member that was just refused for too many clients, or null. It is also called at
+   * each change in consensus, so that no refusal is missed.
+   */
   #refusedMember(): string | null {
     const { selfId, consensus, status, clock } = this.options;
     const isFull = status()?.checks?.refusal?.cause === "full";
@@ -56,7 +74,10 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
     return last !== null && clock.nowMs() - last.atMs < REMEMBERED_MS ? last.member : null;
   }
 
-  /** Needs no session, because the member's own login is refused as well. */
+  /**
+   * Has the supervisor terminate stalled logins. That needs no SQL session, which matters because this
+   * member's login is refused as well.
+   */
   async #endStalledLogins(member: string): Promise<void> {
     const answer = await this.options.supervisor.request({ kind: "end-stalled-logins" });
     // A supervisor of an older release refuses the request.
@@ -68,7 +89,10 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
       });
   }
 
-  /** Asked at each change in consensus, so that none is missed. */
+  /**
+   * Returns the WAL senders and connections that members are waiting for. It is also called at each change in
+   * consensus, so that no claim is missed.
+   */
   #claims(): readonly Claim[] {
     const { selfId, consensus, clock } = this.options;
     const claims = claimsOn(consensus.state, consensus.observations, selfId);

@@ -1,4 +1,7 @@
-/** Tries each database of the local PostgreSQL now and then, so that a host's lack or a damaged page is known before a failover or a reader meets it. */
+/**
+ * Tests each database of the local PostgreSQL from time to time, and records checksum failures. So a missing
+ * library or collation, or a damaged page, is known before a failover or a reader runs into it.
+ */
 
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { ChecksumFailure } from "../../cluster/member.ts";
@@ -18,7 +21,7 @@ import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { Reread, walSignOf } from "./reread.ts";
 
 export interface DatabaseWatchOptions extends OwnMember {
-  /** Both reject if they learn nothing. */
+  /** The queries to the local PostgreSQL. Both reject if they get no usable result. */
   readonly server: {
     databases(deadlineMs: number): Promise<DatabaseList>;
     tryDatabase(name: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]>;
@@ -27,17 +30,23 @@ export interface DatabaseWatchOptions extends OwnMember {
 
 const TURN_MS = 1_000;
 const LIST_MS = 5_000;
-/** Between two databases that are due. */
+/** The pause between the tests of two databases that are both due. */
 const PAUSE_MS = 50;
 const DEADLINE_MS = 5_000;
-/** With many databases longer: one is tried each second at most. */
+/**
+ * The interval between two tests of a healthy database. With many databases it is longer, so that on average
+ * at most one is tested each second.
+ */
 const CALM_MS = 30_000;
-/** A database that cannot be used on some host: a repair shows soon, and so does a trouble that all hosts have. */
+/**
+ * The test interval of a database that cannot be used on some host. It is short, so that a repair shows soon,
+ * and so does a problem that all hosts have.
+ */
 const TROUBLED_MS = 5_000;
 
 interface Tried {
   readonly atMs: number;
-  /** Null: nothing was learnt yet. */
+  /** Null until a test of the database has given a result. */
   readonly troubles: readonly DatabaseTrouble[] | null;
 }
 
@@ -51,12 +60,15 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
   readonly needsPostgres = true;
   readonly retryMs = TURN_MS;
   readonly reports = () => ({ databases: this.#status });
-  /** What was found holds for the host, and outlives a restart of PostgreSQL. */
+  /**
+   * The last test of each database, by name. The findings concern the host, so they outlive a restart of
+   * PostgreSQL.
+   */
   #tried = new Map<string, Tried>();
   #templateTroubles: readonly DatabaseTrouble[] = [];
   readonly #names = new Reread();
   #listedAtMs = Number.NEGATIVE_INFINITY;
-  /** Null: nothing is known yet. */
+  /** Null until there is a first result. */
   #status: DatabasesStatus | null = null;
 
   wakesOn(): string {
@@ -69,7 +81,8 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
     const { name, dueMs } = this.#next();
     if (name === undefined || dueMs > clock.nowMs()) return this.#pauseMs();
-    // First: a database that tells nothing must not keep the others waiting.
+    // The time is recorded before the test, so that a database whose test gives no result does not keep the
+    // others waiting.
     this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
     this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
     this.#sumUp();
@@ -85,7 +98,8 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     const { server, clock, status } = this.options;
     this.#listedAtMs = clock.nowMs();
     const [sign, dataId = ""] = [walSignOf(status()), status()?.promises.dataId];
-    // A reader can meet a damaged page while no WAL is written.
+    // The list is also read at an interval while the WAL is unchanged, because a reader can hit a damaged
+    // page without any WAL being written.
     if (!this.#names.isDue(sign, this.#listedAtMs, CALM_MS)) return;
     const { names, templateTroubles, checksumFailure } = await server.databases(DEADLINE_MS);
     const isRecorded = await this.#recordDamage(dataId, checksumFailure);
@@ -96,7 +110,10 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     if (this.#status !== null || names.length === 0) this.#sumUp();
   }
 
-  /** @returns false if the cluster state lacks the finding, so that the next list tries again. */
+  /**
+   * Records a checksum failure in the cluster state.
+   * @returns false if that has failed, so that the next listing tries again.
+   */
   async #recordDamage(dataId: string, failure: ChecksumFailure | null): Promise<boolean> {
     const { selfId, consensus } = this.options;
     const member = memberById(consensus.state, selfId);
@@ -104,14 +121,17 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     return change === null || !isUnderstoodByAll(consensus.state, change) || record(this.options, change);
   }
 
-  /** The databases with which any member has trouble. */
+  /** Returns the databases that cannot be used on at least one member. */
   #troubled(): readonly string[] {
     const reports = [...this.options.consensus.observations.values()].map(({ status }) => status.databases);
     const troubles = [this.#status, ...reports].flatMap((each) => each?.troubles ?? []);
     return troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database);
   }
 
-  /** The one that is due first. Without a name: none is before the next list. */
+  /**
+   * Returns the database whose test is due first. The result has no name if no test is due before the next
+   * listing.
+   */
   #next(): Due {
     const troubled = new Set(this.#troubled());
     const calmMs = Math.max(CALM_MS, this.#tried.size * TURN_MS);

@@ -1,4 +1,7 @@
-/** Where a member has files. Everything here is asynchronous, because any of these disks may hang. */
+/**
+ * Lists the directories in which a member has files, and measures what uses a disk's space. All file access
+ * is asynchronous, because any of these disks may hang.
+ */
 import { lstat, readdir, realpath } from "node:fs/promises";
 import { join } from "node:path";
 import type { DiskPlace, LowDisk, RoomTaker, Taken } from "../../cluster/status/disk-room.ts";
@@ -7,7 +10,7 @@ import type { StatePaths } from "../../supervisor/state-directory.ts";
 export interface MemberPaths {
   /** guacamole's `data-dir`. */
   readonly own: string;
-  /** Null: a witness. */
+  /** PostgreSQL's and the supervisor's paths. Null on a witness. */
   readonly postgres: StatePaths | null;
   readonly backups: string | null;
 }
@@ -15,10 +18,10 @@ export interface MemberPaths {
 export type Place = readonly [place: DiskPlace, path: string];
 type Holder = readonly [by: RoomTaker, path: string];
 
-/** Files come and go, and a container sees only some of the disks. */
+/** The errors that are ignored, because files come and go, and a container sees only some of the disks. */
 const NOT_VISIBLE: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES"]);
 
-/** Null: the file is not there for this process. */
+/** Awaits a file operation. Returns null if the file is missing, or if this process may not access it. */
 export async function ifVisible<T>(work: Promise<T>): Promise<T | null> {
   try {
     return await work;
@@ -28,7 +31,7 @@ export async function ifVisible<T>(work: Promise<T>): Promise<T | null> {
   }
 }
 
-/** Without the backups. */
+/** Lists the member's directories, except the one for backups. */
 export async function localPlaces({ own, postgres }: MemberPaths): Promise<readonly Place[]> {
   if (postgres === null) return [["member", own]];
   const { dataDirectory, stateDirectory } = postgres;
@@ -46,7 +49,10 @@ async function tablespaceLinks(dataDirectory: string): Promise<readonly string[]
   return ((await ifVisible(readdir(links))) ?? []).map((name) => join(links, name));
 }
 
-/** Where two of them are the same directory, the first counts. */
+/**
+ * Lists the paths to measure, each with its category. If two paths are the same directory, the first entry
+ * applies.
+ */
 async function holdersOf({ own, postgres, backups }: MemberPaths): Promise<readonly Holder[]> {
   const all = (by: RoomTaker, ...paths: readonly string[]) => paths.map((path): Holder => [by, path]);
   const last = [...all("own", own), ...(backups === null ? [] : all("backups", backups))];
@@ -73,7 +79,10 @@ async function holdersOf({ own, postgres, backups }: MemberPaths): Promise<reado
   ];
 }
 
-/** What takes the bytes, or the inodes, of one file system. It looks at every file of this member there, one after the other. */
+/**
+ * Measures which categories of files use the bytes, or the inodes, of one file system. It reads the size of
+ * each of the member's files there, one after the other.
+ */
 export async function measureTakers(
   paths: MemberPaths,
   device: number,

@@ -1,7 +1,9 @@
 /**
- * What a look over a connection that stands cannot tell: whether a *new* connection is taken, and whether WAL can still be
- * written. Asked beside the member's loop: what hangs here must not hold up a pledge. That is once a second, and at rest as
- * `RestingChecks` says.
+ * Checks what a probe over an existing connection cannot show: whether PostgreSQL accepts a *new* connection,
+ * and whether it can still write WAL.
+ *
+ * The checks run beside the member's loop, because a check that hangs must not delay a pledge. They run once
+ * a second. On an idle host, `RestingChecks` decides when a check is due.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -25,52 +27,83 @@ import { Reread } from "./reread.ts";
 
 const CHECK_MS = 1_000;
 const CHECK_DEADLINE_MS = 1_000;
-/** After a failure. Both together are the time after which a failover begins: only a server that hangs takes that long, not a busy one. */
+/**
+ * The deadline of a check after a failed one. A failover starts after the sum of both deadlines. Only a
+ * server that hangs takes that long, not a busy one.
+ */
 const SECOND_DEADLINE_MS = 3_000;
-/** The member's loop looks every two seconds at least. After a longer gap this process was paused, and nobody looked at PostgreSQL. */
+/**
+ * The member's loop runs at least every two seconds. A gap longer than this limit means that this process was
+ * paused, and nobody has observed PostgreSQL meanwhile.
+ */
 const PAUSED_MS = 3_000;
-/** A commit that did not wait for the disk is on it after this time. */
+/** An asynchronous commit has reached the disk after this time. */
 const FLUSHED_MS = 1_000;
-/** Single records, such as the copy of a database, take seconds on a healthy disk, too. */
+/**
+ * How long replay must make no progress to be reported as stuck. A single record, such as the copy of a
+ * database, can take seconds even on a healthy disk.
+ */
 const REPLAY_STUCK_MS = 15_000;
-/** Of so many checks one asks what waits for a start: every parameter is read for that. */
+/**
+ * Only one in this number of checks asks which parameters await a restart, because that reads every
+ * parameter.
+ */
 const CHECKS_PER_PENDING = 4;
 
+/** An idle server gets a test login at least once in this number of probes. */
 const LOOKS_PER_LOGIN = { primary: 4, standby: 8 };
-/** Reading all parameters costs as much as two more logins. */
+/**
+ * The interval at which an idle server's parameters are read if nothing has changed. Reading all parameters
+ * costs as much as two more logins.
+ */
 const PARAMETERS_MS = 300_000;
-/** An archiver that hangs gives no sign. */
+/**
+ * The same interval on a primary that archives. It is shorter, because an archiver that hangs changes no
+ * indicator.
+ */
 const ARCHIVE_MS = 30_000;
 
 interface RestingLook {
   readonly isPrimary: boolean;
   readonly signs: Signs;
-  /** The parameters gave a warning, whose figures change with WAL. */
+  /**
+   * True if the last reading of the parameters gave a warning. The figures in such a warning change with the
+   * WAL.
+   */
   readonly isWarning: boolean;
   readonly paceMs: number;
 }
 
-/** What the running server said when it was asked last. Each is absent if there is nothing to say, or it was not asked yet. */
+/**
+ * The running server's latest answers, for the member's status. Each field is absent if there is nothing to
+ * report, or if the server has not been asked yet.
+ */
 type Told = Pick<
   MemberStatus,
   "pendingRestart" | "limits" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "entry"
 >;
 
-/** Of a primary whose logins wait for a lock. */
+/** The callbacks for resolving a deadlock on a primary whose logins wait for a lock. */
 export interface LoginLocks {
   readonly isStandbyKeptOut: () => boolean;
   readonly onEnded: (pid: number) => void;
 }
 
-/** What else the member knows at a look. */
+/** Further facts that the member knows at a probe. */
 export interface Circumstances {
-  /** The pace of its looks. Null: it is not at rest. */
+  /** The probe interval of an idle member. Null if the member is not idle. */
   readonly restingMs: number | null;
-  /** Only then anybody asks when a standby has let a session in. */
+  /**
+   * True if the primary refuses sessions. Only then does the status report when a standby has last accepted a
+   * session.
+   */
   readonly isPrimaryRefusing: boolean;
-  /** Writes wait for the next primary, and a test login would only delay it. */
+  /**
+   * True if a change of primary has just started. Writes wait for the next primary, and a test login would
+   * only delay it.
+   */
   readonly isPaused?: boolean;
-  /** The disks of a member that is the appointed primary. Absent: it is not. */
+  /** The member's disks, if it is the appointed primary. Absent on any other member. */
   readonly primaryDisks?: readonly DiskStatus[];
 }
 
@@ -90,18 +123,21 @@ export class HealthChecks {
   #stoppedSinceMs: number | null = null;
   #detail: string | null = null;
   #lockWait: LockWait | undefined;
-  /** The latest answer to each question. */
+  /** The latest value of each field of the checks' results. */
   #answers: Partial<CheckResult> = {};
   #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
   #admitted: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
   #replayStill: { readonly lsn: Lsn; readonly sinceMs: number } | null = null;
-  /** The server that is asked: what another one said is none of it. */
+  /** Identifies the server that is being checked. The results of an earlier server do not apply to it. */
   #instance: string | null = null;
   #checkCount = 0;
-  /** So many checks to come ask for parameters: PostgreSQL takes a moment to read its files. */
+  /**
+   * How many of the next checks must read the parameters. After a reload that is more than one, because
+   * PostgreSQL takes a moment to read its files.
+   */
   #parametersOwed = 0;
 
-  /** `onNews` is called when something begins to fail, or works again. */
+  /** @param onNews is called when something starts to fail, or works again. */
   constructor(probe: ProbePort, clock: Clock, onNews: () => void, locks: LoginLocks | null = null) {
     this.#locks = locks;
     this.#probe = probe;
@@ -130,29 +166,29 @@ export class HealthChecks {
     };
   }
 
-  /** The last check has failed, was refused, or has waited for a lock. */
+  /** True if the last check has failed, was refused, or has waited for a lock. */
   get isFailing(): boolean {
     const { refusal, entry } = this.#answers;
     const since = this.#connectionFailingSinceMs ?? this.#writeFailingSinceMs;
     return (since ?? this.#lockWait ?? refusal ?? entry) != null;
   }
 
-  /** Null: this server was not seen to refuse sessions. */
+  /** Returns since when and why this server refuses sessions, or null if it was not seen to refuse any. */
   refusalOf(instance: string | null): LastingRefusal | null {
     if (this.#refusing === null || instance !== this.#instance) return null;
     const { sinceMs, ...refusal } = this.#refusing;
     return { ...refusal, forMs: Math.round(this.#clock.nowMs() - sinceMs) };
   }
 
-  /** PostgreSQL was just told to read other settings. */
+  /** Records that PostgreSQL has just been signalled to reload its configuration. */
   noteReload(): void {
     this.#parametersOwed = 2;
   }
 
   /**
-   * Asks again where that is due, and says for how long what has been failing.
+   * Starts another check if one is due, and returns what is failing and for how long.
    *
-   * @param seen a refusal that the look has shown.
+   * @param seen a refusal that the probe has shown.
    */
   consider(
     looked: PostgresStatus,
@@ -167,7 +203,8 @@ export class HealthChecks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
     this.#consideredAtMs = nowMs;
-    // What silences the supervisor, such as a disk, may have stopped PostgreSQL too. So the server that it named last is still asked.
+    // Whatever makes the supervisor unresponsive, such as a hanging disk, may have stopped PostgreSQL too. So
+    // the server that the supervisor reported last is still checked.
     const isAlone = looked.kind === "unknown";
     const postgres = servedAs(looked);
     const instance = isAlone ? this.#instance : named;
@@ -203,7 +240,8 @@ export class HealthChecks {
   #isReplayStuck(postgres: PostgresStatus, nowMs: number): boolean {
     if (postgres.kind !== "standby" || !shouldReplay(postgres)) this.#replayStill = null;
     else if (this.#replayStill?.lsn !== postgres.replayedLsn)
-      // The time begins with a whole record to replay: the rest of another may never come.
+      // The timer starts only when there is a complete record to replay, because the rest of a partly
+      // received record may never arrive.
       this.#replayStill = mayBeInsideRecord(postgres.receivedLsn)
         ? null
         : { lsn: postgres.replayedLsn, sinceMs: nowMs };
@@ -222,7 +260,10 @@ export class HealthChecks {
     };
   }
 
-  /** What failed before a pause has not been seen to fail since. */
+  /**
+   * Restarts the timers of all failures after this process was paused, because nobody has seen the failures
+   * last through the pause.
+   */
   #countAnew(nowMs: number): void {
     if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
     if (this.#writeFailingSinceMs !== null) this.#writeFailingSinceMs = nowMs;
@@ -260,10 +301,12 @@ export class HealthChecks {
     void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
       if (endedPid !== undefined) this.#locks?.onEnded(endedPid);
       this.#isAsking = false;
-      // No check takes much longer than its deadline, unless this process was paused.
+      // No check takes much longer than its deadline, unless this process was paused. Such a pause is not
+      // charged to the server.
       const askedAtMs = Math.max(nowMs, this.#clock.nowMs() - PAUSED_MS);
       if (instance !== this.#instance) return;
-      // At rest the next reading would be minutes away.
+      // The parameters could not be read, so the next check reads them. On an idle host the next reading
+      // would otherwise be minutes away.
       if (asked.withParameters && result.connection === "works" && result.limits === undefined)
         this.#parametersOwed ||= 1;
       this.#hindrance.noteTest(result, askedAtMs);
@@ -275,7 +318,7 @@ export class HealthChecks {
     });
   }
 
-  /** What fails has been failing since it was asked. */
+  /** Records the result of a check. A failure is dated from the start of the check. */
   #take({ connection, write, detail, lockWait, ...answers }: CheckResult, askedAtMs: number): void {
     const before = this.#news;
     this.#connectionFailingSinceMs =
@@ -287,7 +330,7 @@ export class HealthChecks {
     if (before !== this.#news) this.#onNews();
   }
 
-  /** A change of it is told at once. */
+  /** A summary of the results. When it changes, the member is notified at once. */
   get #news(): string {
     const { limits, refusal } = this.#answers;
     const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
@@ -312,29 +355,35 @@ function shouldReplay({
   late,
   whyShut,
 }: StandbyStatus): boolean {
-  // Files show only the segment that is being replayed.
+  // The status of a standby that accepts no session comes from its files, which show only the segment that is
+  // being replayed.
   if (whyShut !== undefined) return false;
   const isMeant = isPaused === true || isHeldUp === true || late !== undefined;
   return !isMeant && receivedLsn > replayedLsn;
 }
 
-// Which check a server at rest gets. A login costs more than all else that a member does, and a test write is synced on every host. So each
-// comes when a sign speaks for it. Behind the signs is a login every few looks, for a fault that no client has met yet.
+// Decides which check an idle server gets. A test login costs more than everything else that an idle member
+// does, and a test write is synced on every host. So each runs only when a change indicator calls for it. In
+// addition there is a login every few probes, to find a fault that no client has met yet.
 
 export class RestingChecks {
   #login: { readonly signs: Signs; readonly atMs: number } | null = null;
   readonly #parameters = new Reread();
   #readAtMs = Number.NEGATIVE_INFINITY;
 
-  /** The caller asks it. Null: none is due. */
+  /**
+   * Returns the check that is due, or null if none is. The caller must run the check, because it is recorded
+   * as done.
+   */
   questionDue({ isPrimary, signs, isWarning, paceMs }: RestingLook, nowMs: number): CheckQuestion | null {
     const last = this.#login;
-    // Half a look less: none comes exactly on time.
+    // Half an interval is subtracted, because no probe comes exactly on time.
     const everyMs = (LOOKS_PER_LOGIN[isPrimary ? "primary" : "standby"] - 0.5) * paceMs;
     const isReloaded = last?.signs.settings !== signs.settings;
     const isInDoubt = signs.isFlushOwed || signs.isLoginTried;
     const isDue = isReloaded || isInDoubt || last.signs.files !== signs.files || nowMs - last.atMs >= everyMs;
-    // Recovery to a time, and a delayed standby, stop only at a later commit. So an archive gets commits all the time.
+    // A recovery to a time, and a delayed standby, stop only at a later commit. So a primary that archives is
+    // checked even when no login is due, and the check commits if nothing else was written.
     const ticks = isPrimary && signs.archives;
     if (!isDue) return ticks ? { isPrimary, withParameters: false, keepsSession: "any" } : null;
     this.#login = { signs, atMs: nowMs };

@@ -1,5 +1,6 @@
 /**
- * Tells the supervisor where this member answers load balancers, and what from: it does so where the member does not
+ * Sends the supervisor the ports on which this member answers load balancers, and the data for the answers.
+ * The supervisor answers in the member's place while the member does not
  * (`supervisor/status/health-responder.ts`).
  */
 
@@ -23,12 +24,23 @@ export interface HealthRelayOptions {
   readonly clock: Clock;
 }
 
-/** Where looks do not count, the supervisor takes silence for an end (`SILENCE_MS` there): several of these may be lost. */
+/**
+ * The interval of notices if the supervisor does not take `look` requests as evidence of life. Several
+ * notices may be lost before the supervisor takes the member as unresponsive (`SILENCE_MS` in
+ * `health-responder.ts`).
+ */
 const TELL_MS = 200;
-/** Positions, and what changes beside the status, such as a certificate, are told this often. */
+/**
+ * The interval at which WAL positions are sent, and changes that are not part of the status, such as a new
+ * certificate.
+ */
 const REFRESH_MS = 5_000;
-/** A member that does not come to know its own PostgreSQL says so itself after this time. */
+/**
+ * A member that has not learnt the state of its PostgreSQL within this time after its start takes over the
+ * health checks anyway.
+ */
 const START_MS_MAX = 10_000;
+/** Matches the fields that change all the time: LSNs, times, sizes and rates. */
 const MOVING = /(?:Lsn|Ms|[bB]ytes|PerSecond)":-?[\d.]+/g;
 
 export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoop {
@@ -44,10 +56,10 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
   } | null = null;
   #told: { readonly state: ClusterState; readonly gist: string; readonly atMs: number } | null = null;
   #spokeAtMs = Number.NEGATIVE_INFINITY;
-  /** A turn comes within `TELL_MS`. */
+  /** True if the next iteration comes within `TELL_MS`. */
   #isTurnNear = true;
 
-  /** The member has sent the supervisor a look. */
+  /** Records that the member has sent a `look` request to the supervisor. */
   noteLook(): void {
     if (this.options.supervisor.hearing === "looks") this.#spokeAtMs = this.options.clock.nowMs();
     this.#wake();
@@ -61,7 +73,8 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     const { supervisor, clock, state } = this.options;
     const nowMs = clock.nowMs();
     const { timing } = state().spec;
-    // Load balancers that go with an impatient timing do not wait for a look.
+    // Without `isPatient`, the timing is meant for fast load balancers, which would not wait for a probe
+    // interval. The notices are then sent at the short interval.
     const calmMs = timing.isPatient === true ? calmMsOf(timing) : undefined;
     const quietMs = TELL_MS + (supervisor.hearing === "looks" ? (calmMs ?? 0) : 0);
     this.#build(nowMs);
@@ -85,7 +98,10 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     return nowMs - (this.#told?.atMs ?? Number.NEGATIVE_INFINITY) >= REFRESH_MS;
   }
 
-  /** A failover has a status every few milliseconds, and needs the processor. */
+  /**
+   * Builds the notice anew, at most once in `TELL_MS`. A failover produces a new status every few
+   * milliseconds, and needs the processor.
+   */
   #build(nowMs: number): void {
     const ageMs = nowMs - (this.#built?.atMs ?? Number.NEGATIVE_INFINITY);
     if (ageMs < TELL_MS - 1 || !(this.#isOutdated || ageMs >= REFRESH_MS)) return;
@@ -98,18 +114,24 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     if (this.#built === null) return;
     const { notice, state, gist } = this.#built;
     const postgres = notice.view?.self?.postgres.kind;
-    // The first looks of a member on a busy host may end before PostgreSQL answers. Until one does, the supervisor knows more.
+    // On a busy host, a new member's first probes may time out before PostgreSQL answers. Until a probe
+    // succeeds, the supervisor knows more than the member.
     const isInformed =
       (postgres === "primary" || postgres === "standby") && notice.view?.pooler !== "unknown";
     if (!isInformed && nowMs - this.#startedAtMs < START_MS_MAX) return;
     supervisor.shareHealth({ ...listener.place, program: process.execPath }, notice, calmMs);
-    // What comes while the ports are being offered is not passed on.
+    // A notice is not delivered while the ports are still being offered to the supervisor, so it must be sent
+    // again.
     this.#told = supervisor.hearing === "nothing" ? null : { state, gist, atMs: nowMs };
     this.#spokeAtMs = nowMs;
   }
 }
 
-/** What is told at once. The supervisor takes a notice to be of the server that runs when it comes, so each server gets its own. */
+/**
+ * Returns the part of a notice whose changes are sent at once. It includes the server's instance, because the
+ * supervisor attributes a notice to the server that runs when the notice arrives. So each server needs a
+ * notice of its own.
+ */
 function gistOf(view: HealthView | null, status: MemberStatus | null): string {
   const told = [{ ...view, state: null }, status?.instance, status?.postmasterState === "stopped"];
   return JSON.stringify(told).replace(MOVING, "");

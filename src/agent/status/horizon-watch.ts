@@ -1,7 +1,9 @@
 /**
- * Watches the horizon: the oldest transaction whose rows VACUUM must keep. A primary looks once a minute. A standby looks once after its
- * start and after each promotion elsewhere, to free slots that were left behind, and otherwise only while one of its physical slots has a
- * horizon or the primary seeks a holder.
+ * Watches the xmin horizon: the oldest transaction whose row versions VACUUM must keep.
+ *
+ * A primary checks once a minute. A standby checks once after its start and after each promotion of another
+ * member, to release the horizons of leftover slots. Apart from that, a standby checks only while one of its
+ * physical slots has an `xmin`, or while the primary reports a holder of the horizon.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { isOpen } from "../../cluster/observation.ts";
@@ -26,14 +28,19 @@ export interface HorizonServer {
 }
 
 export interface HorizonWatchOptions extends OwnMember {
-  /** Null: a witness. */
+  /** The local PostgreSQL. Null on a witness. */
   readonly local: HorizonServer | null;
 }
 
 const SOON_MS = 2_000;
-/** The margin of the warning of a wraparound lasts for hours on the busiest server. */
+/**
+ * The normal check interval. The margin of the wraparound warning lasts for hours even on the busiest server.
+ */
 const AGES_MS = 60_000;
-/** A slot's user that goes on with this server is back by then: a standby tries every five seconds. */
+/**
+ * How long a standby waits before it checks its slots. A client that still uses a slot on this server has
+ * reconnected by then, because a standby retries every five seconds.
+ */
 const RETURN_MS = 15_000;
 
 export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideLoop {
@@ -43,7 +50,10 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   readonly retryMs = [SOON_MS, AGES_MS] as const;
   found: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
   #standstill: Standstill | null = null;
-  /** The last `#stream`, and whether a look since it began has left no slot with a horizon. */
+  /**
+   * The last result of `#stream`, and whether a check since that stream began has found no slot with a
+   * horizon remaining.
+   */
   #last: { readonly stream: string; isTended: boolean } | null = null;
   #idleSince: IdleSince = new Map();
 
@@ -78,7 +88,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
     return wraparound === null ? { until: () => !this.#isPrimary(), atMostMs: AGES_MS } : SOON_MS;
   }
 
-  /** @returns the server as it is afterwards. */
+  /** Releases the horizons of leftover slots. @returns the server's ID ages and slots after that. */
   async #freeSlots(local: HorizonServer): Promise<IdAges> {
     const { consensus, clock, log } = this.options;
     const before = await local.idAges();
@@ -102,7 +112,11 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
     return this.options.status()?.postgres.kind === "primary";
   }
 
-  /** Names the server and its timeline. Null: it does not stream, so it sends no feedback, and may be primary in a moment. */
+  /**
+   * Returns a key that identifies the server and its timeline. Returns null if the server is not a streaming
+   * standby that accepts sessions. A standby that does not stream sends no feedback, and may become primary
+   * in a moment.
+   */
   #stream(): string | null {
     const { postgres, instance } = this.options.status() ?? {};
     const isFed = postgres?.kind === "standby" && postgres.walReceiver?.status === "streaming";
@@ -117,7 +131,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   }
 }
 
-/** Where the server's present timeline began. Null: it is the first. */
+/** Returns the LSN at which the server's present timeline began, or null on the first timeline. */
 async function timelineLsnOf({ supervisor }: HorizonServer): Promise<Lsn | null> {
   const answer = await supervisor.request({ kind: "look" });
   if (!answer.ok) throw new Error(answer.message);

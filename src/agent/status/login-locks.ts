@@ -1,9 +1,12 @@
-/** What the health checks need of the cluster to end a deadlock between a commit and a standby's login. */
+/**
+ * Gives the health checks the cluster information that they need to resolve a deadlock: a commit waits for a
+ * standby, while that standby's login waits for a lock that the committing transaction holds.
+ */
 import { isStandbyKeptOut } from "../../decision/replication/make-room.ts";
 import type { OwnMember } from "../own-member.ts";
 import type { LoginLocks } from "./health-checks.ts";
 
-/** For the member's own server. */
+/** Creates the callbacks for this member's server. */
 export function loginLocks({
   selfId,
   consensus,

@@ -1,6 +1,7 @@
 /**
- * Looks up the host names of the members and of a followed site, and remembers their addresses. Connections go to those addresses, so no
- * change of primary waits for a name server (`roadmap/0002-failover.md`, "Host names").
+ * Resolves the host names of the members and of a standby cluster's remote primary, and remembers their
+ * addresses. Connections go to those addresses, so no change of primary waits for a name server
+ * (`roadmap/0002-failover.md`, "Host names").
  */
 
 import { parseIpAddress } from "../../base/ip-network.ts";
@@ -15,20 +16,33 @@ import type { Pause } from "../wakeable-loop.ts";
 type Addresses = ReadonlyMap<string, readonly string[]>;
 
 export interface NameWatchOptions extends OwnMember {
-  /** As `postgres/resolve-name.ts`. Never rejects. */
+  /**
+   * Resolves a host name, as `postgres/resolve-name.ts` does. Returns null if the name is not found, and
+   * never rejects.
+   */
   readonly resolveName: (host: string) => Promise<readonly string[] | null>;
+  /** Returns the remembered addresses, by host name. */
   readonly known: () => Addresses;
-  /** Replaces `known`. */
+  /** Replaces the remembered addresses. */
   readonly keep: (addresses: Addresses) => void;
-  /** Whether all that this host runs can connect to an address in place of a name. */
+  /** Returns whether all programs on this host can connect to an address in place of a name. */
   readonly canUseAddresses: () => boolean;
 }
 
-/** Each name takes a process. The shorter pause is for a member that is missing, and may come back with another address. */
+/**
+ * The pauses between look-ups, each of which starts a process. The shorter pause applies while a member is
+ * missing, because that member may come back with another address.
+ */
 const PAUSE_MS = { calm: 10_000, missing: 2_000 };
-/** After the first time the pooler stops waiting for the name server, and after the second the name is reported. */
+/**
+ * Two limits for a slow look-up. After the first, the pooler is given the remembered addresses. After the
+ * second, the name is reported as unresolved.
+ */
 const LATE_MS = { pooler: 1_000, reported: 3_000 };
-/** PgBouncer remembers a failed look-up of its own for 15 s. */
+/**
+ * How long the remembered addresses replace a name after a failed or slow look-up. PgBouncer caches its own
+ * failed look-ups for 15 s.
+ */
 const DISTRUST_MS = 30_000;
 
 export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
@@ -38,7 +52,10 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
   readonly #whyUnresolved = new Map<string, string>();
   readonly #distrustedUntilMs = new Map<string, number>();
 
-  /** Only other members' names. Open connections need no name, so nothing else shows that one fails. */
+  /**
+   * The names of other members that do not resolve. Open connections need no name, so nothing else would show
+   * such a failure.
+   */
   get unresolved(): readonly UnresolvedName[] {
     if (this.#whyUnresolved.size === 0) return [];
     const { selfId, consensus, known, canUseAddresses } = this.options;
@@ -54,20 +71,26 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
     return this.options.known().get(host);
   }
 
-  /** The same, but only while a program that looks this name up by itself may fail or wait. */
+  /**
+   * Like `addressesOf`, but only while a program that resolves this name by itself may fail or wait.
+   * Otherwise it returns undefined.
+   */
   standInsFor(host: string): readonly string[] | undefined {
     const isDistrusted = this.options.clock.nowMs() < (this.#distrustedUntilMs.get(host) ?? 0);
     return isDistrusted ? this.addressesOf(host) : undefined;
   }
 
-  /** A change of primary may come in the first second of an outage, and the pooler has to know of that. */
+  /**
+   * The names are resolved again at each change of primary. That change may come in the first second of a
+   * name server's outage, and the pooler has to know of the outage.
+   */
   wakesOn(): string {
     if (this.#hosts.length === 0) return "";
     const { reign } = this.options.consensus.state;
     return `${reign?.epoch} ${reign?.fence === null} ${this.#missesServer()}`;
   }
 
-  /** The turn waits for no look-up, so a name that hangs delays no other. */
+  /** Starts the look-ups without waiting for them, so a name that hangs delays no other. */
   turn(): Pause {
     const { selfId, consensus, known, keep } = this.options;
     const { members, following, link } = consensus.state;
@@ -96,7 +119,10 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
     return isMissing || status()?.reason === "connecting";
   }
 
-  /** A late answer still counts: where the first of two name servers is dead, every answer is late. */
+  /**
+   * Resolves one name. A late answer is still used, because every answer is late if the first of two name
+   * servers is dead.
+   */
   async #lookUp(host: string): Promise<void> {
     const { resolveName, clock, known, keep } = this.options;
     this.#underWay.add(host);
@@ -111,7 +137,8 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
     if (isSlow || addresses === null) this.#distrustedUntilMs.set(host, clock.nowMs() + DISTRUST_MS);
     if (!isSilent && addresses === null) this.#whyUnresolved.set(host, "not found");
     else if (!isSilent) this.#whyUnresolved.delete(host);
-    // Name servers rotate their answers, and another order would be another `primary_conninfo`.
+    // The addresses are compared without their order. Name servers rotate their answers, and another order
+    // would change `primary_conninfo`.
     if (addresses === null || addresses.toSorted().join() === (known().get(host) ?? []).toSorted().join())
       return;
     const others = [...known()].filter(([name]) => name !== host);
@@ -119,7 +146,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
   }
 }
 
-/** The distinct hosts of these `host:port` that are no IP addresses. */
+/** Returns the distinct host names in a list of `host:port` addresses, without the IP addresses. */
 function namesIn(addresses: readonly string[]): readonly string[] {
   const hosts = addresses.map((address) => placeOf(address).host);
   return [...new Set(hosts)].filter((host) => !host.includes(":") && parseIpAddress(host) === null);

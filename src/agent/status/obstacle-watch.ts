@@ -1,4 +1,7 @@
-/** Looks for what stands in the way of applications while every server runs (`cluster/status/obstacles.ts`). Nothing waits for it. */
+/**
+ * Searches for problems that hinder applications although every server runs (`cluster/status/obstacles.ts`).
+ * No other work waits for these checks.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -18,18 +21,21 @@ const TURN_MS = 2_000;
 
 export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   readonly #horizon = new HorizonWatch(this.options);
-  /** One for each question, because each can take seconds. The member's end waits for none, and so for no name server. */
+  /**
+   * Each check has a separate loop, because each can take seconds. The member's shutdown waits for none of
+   * them, and so for no name server.
+   */
   readonly loops: readonly SideLoop[] = [
     this.options.names,
     { name: "upstream-trial", atStop: "leave", turn: () => this.#tryUpstream() },
     this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];
-  /** The primary that this standby did not stream from at the last turn. */
+  /** The address of the primary that this standby failed to stream from in the last iteration. */
   #missed: string | null = null;
   #upstream: UpstreamRefusal | null = null;
 
-  /** Null: there are none. */
+  /** The obstacles that were found, or null if there are none. */
   get status(): Obstacles | null {
     const upstream = this.#upstream?.address === this.#missedPrimary()?.address ? this.#upstream : null;
     const names = this.options.names.unresolved;
@@ -41,7 +47,10 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
     return Object.keys(found).length === 0 ? null : found;
   }
 
-  /** The primary that this standby has been told to follow, or the head of a site that follows, if it does not stream from there. */
+  /**
+   * Returns the member that this standby should stream from but does not: the primary, or the standby leader
+   * in a standby cluster. Returns null if there is no such member.
+   */
   #missedPrimary(): { readonly id: MemberId; readonly address: string } | null {
     const { selfId, consensus, status } = this.options;
     const { reign, following } = consensus.state;
@@ -58,7 +67,10 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
     return isWaiting && primary !== undefined ? { id: primary.id, address: primary.postgresAddress } : null;
   }
 
-  /** Only at the second turn in a row, so that an ordinary failover starts no program. */
+  /**
+   * Has the supervisor test a connection to the upstream. It does so only in the second consecutive iteration
+   * without a stream, so that an ordinary failover starts no program.
+   */
   async #tryUpstream(): Promise<Pause> {
     const { consensus, local, log } = this.options;
     const missed = this.#missedPrimary();

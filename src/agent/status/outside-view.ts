@@ -1,6 +1,7 @@
 /**
- * A primary that lets its member into no database still answers to a replication connection. With that and with what its standbys say, the
- * member knows that it serves, and what to tell load balancers.
+ * Builds the status of a primary that lets its member into no database. Such a server still answers on a
+ * replication connection. From that answer and from the standbys' statuses, the member knows that the primary
+ * serves, and what to answer load balancers.
  */
 import type { MemberId } from "../../base/ids.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
@@ -9,10 +10,13 @@ import type { OutsideLook, ProbedServer } from "../../cluster/probed-server.ts";
 import { type ClusterState, memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
-/** Standbys of `selfId`'s server by their own words. */
+/** Returns the standbys that stream from this member's server, according to their own statuses. */
 export type Witnesses = () => readonly WalSender[];
 
-/** @param supervisor looked after `look`. */
+/**
+ * Builds a primary's probe result from the answers on a replication connection. The supervisor's report must
+ * be newer than those answers.
+ */
 export function primaryFromOutside(
   { systemIdentifier, timeline, lsn, synchronousStandbyNames }: OutsideLook,
   { dataDirectory }: SupervisorReport,
@@ -27,14 +31,16 @@ export function primaryFromOutside(
     synchronousStandbyNames,
     standbys: witnesses(),
     waitingCommits: [],
-    // Nobody who cannot come in could make the roles, and whoever streams has them.
+    // The member could not create the roles without a session, and a standby that streams shows that they
+    // exist.
     isProvisioned: true,
   };
 }
 
 /**
- * Who says that it streams from this member. Whether its acknowledgement counts is not known, so none is said to: no change of the rule for
- * commits is settled by this.
+ * Lists the standbys that report streaming from this member, in the form of WAL senders. It is unknown
+ * whether commits wait for them, so all are listed as `async`. This list therefore never settles a change of
+ * the synchronous standbys.
  */
 export function witnessesOf(
   state: ClusterState,

@@ -1,6 +1,7 @@
 /**
- * Whether a member is at rest: nothing is in doubt, and nothing has happened for some seconds. Only then it looks at the calm pace, takes
- * a glance for a look, and leaves out test logins and test writes. WAL that is written and replayed is no event.
+ * Determines whether a member is idle: nothing is in doubt, and no event has happened for some seconds. Only
+ * an idle member probes at the long idle interval, uses quick probes in place of full ones, and skips test
+ * logins and test writes. Writing and replaying WAL is not an event.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { MemberId } from "../../base/ids.ts";
@@ -11,11 +12,17 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { Plan } from "../../decision/plan.ts";
 import type { LocalStatus } from "../local-status.ts";
 
-/** One event is mostly followed by others that announce themselves to nobody: a reload is read, a standby connects. */
+/**
+ * How long after an event the member becomes idle. An event is usually followed by others that notify nobody:
+ * PostgreSQL reads its reloaded configuration, or a standby connects.
+ */
 const SETTLED_MS = 5_000;
-/** The primary's word comes through the leader, and each of the two keeps the calm pace. */
+/**
+ * The primary's status arrives through the leader, and each of the two sends at the idle interval. This
+ * margin is added to those two intervals.
+ */
 const HEARSAY_MS = 500;
-/** A sync that takes so long is watched. */
+/** A disk sync that has been pending for this long ends the idle state. */
 const SLOW_DISK_MS = 100;
 
 type Cluster = Pick<Consensus, "state" | "raft" | "observations">;
@@ -34,18 +41,25 @@ export class RestWatch {
     return nowMs - this.#stirredAtMs >= SETTLED_MS;
   }
 
-  /** Something has happened. */
+  /** Records an event, which ends the idle state. */
   stir(nowMs: number): void {
     this.#stirredAtMs = nowMs;
   }
 
-  /** The leader notes each minute how much log and WAL each member has. At rest that can wait for the next look. */
+  /**
+   * Checks whether a change of the cluster state is an event. Each minute the leader records how much Raft
+   * log and WAL each member has. On an idle member, that change can wait for the next probe.
+   */
   isEvent(before: ClusterState, after: ClusterState, nowMs: number): boolean {
     if (before === after) return false;
     return !this.isAtRest(nowMs) || !isDeepStrictEqual(withoutNotes(before), withoutNotes(after));
   }
 
-  /** What another member does shows here soon: a stream begins or ends. @returns whether that has ended the rest. */
+  /**
+   * Treats a change in another member's status as an event, because its effects soon show on this member: a
+   * stream starts or stops.
+   * @returns whether the change has ended the idle state.
+   */
   noteOthers({ observations }: Cluster, nowMs: number): boolean {
     let others = "";
     for (const [id, { status }] of observations)
@@ -57,7 +71,10 @@ export class RestWatch {
     return wasAtRest;
   }
 
-  /** Adds a look, and what was decided on it. @param isInDoubt for a reason that these do not show. */
+  /**
+   * Records a probe and the plan that was decided from it.
+   * @param isInDoubt true if the member must stay alert for a reason that the other arguments do not show.
+   */
   noteLook(status: LocalStatus, plan: Plan, cluster: Cluster, isInDoubt: boolean, nowMs: number): void {
     const { postgres, instance, settingsHash } = status;
     const own = `${plan.reason} ${instance} ${settingsHash} ${shapeOf(postgres)}`;
@@ -78,6 +95,7 @@ export class RestWatch {
   }
 }
 
+/** Returns the cluster state without the members' positions that the leader records each minute. */
 function withoutNotes(state: ClusterState): object {
   const members = state.members.map((each) => ({ ...each, logIndex: 0, logNotedAtMs: 0, noted: null }));
   return { ...state, members };
@@ -99,7 +117,10 @@ function isAiling({
   return failure != null || isDiskAiling || (postmasterState ?? "running") !== "running";
 }
 
-/** No time is being counted that a decision may wait for. */
+/**
+ * Checks that PostgreSQL is in no state whose duration a decision may be waiting on, such as a waiting commit
+ * or a stalled stream.
+ */
 function isSteady(postgres: PostgresStatus): boolean {
   if (postgres.kind === "primary")
     return (
@@ -112,7 +133,7 @@ function isSteady(postgres: PostgresStatus): boolean {
   return (isFed || late !== undefined) && (whyShut ?? isHeldUp) === undefined;
 }
 
-/** Without positions and times. */
+/** Summarizes a status without its LSNs and times. */
 function shapeOf(postgres: PostgresStatus): string {
   if (postgres.kind === "standby") {
     const { timeline, walReceiver, isPaused } = postgres;

@@ -1,4 +1,7 @@
-/** Notices disks of this host that are full, or nearly so. Nothing waits for it, and it waits for no disk. */
+/**
+ * Detects the disks of this host that are full, or nearly full. No other work waits for this loop, and the
+ * loop waits for no disk.
+ */
 
 import { realpath, stat, statfs } from "node:fs/promises";
 import { messageOf } from "../../base/message-of.ts";
@@ -21,10 +24,13 @@ export interface RoomWatchOptions extends OwnMember {
 
 const CALM_MS = 5_000;
 const LOW_MS = 1_000;
-/** What takes the room is measured again after this time, or when a twentieth of it has changed. */
+/**
+ * The space usage of a low disk is measured again after this time, or when its used space has changed by a
+ * twentieth.
+ */
 const MEASURED_MS_MAX = 300_000;
 const CHANGED_SHARE = 1 / 20;
-/** Measuring pauses for so many times as long as it took. */
+/** After a measurement, the next one waits for this factor times the duration of the last. */
 const REST_FACTOR = 10;
 
 interface Seen {
@@ -34,10 +40,16 @@ interface Seen {
   readonly room: Room;
 }
 
-/** Places that are looked at one after the other, so that a disk that hangs holds one thread at most. */
+/**
+ * A group of directories that are checked one after the other, so that a disk that hangs blocks at most one
+ * thread.
+ */
 interface Lane {
   readonly places: () => Promise<readonly Place[]>;
-  /** Which places there are, and on which devices. A tablespace comes with WAL. */
+  /**
+   * Decides when to read again which directories exist, and on which devices. A new tablespace always comes
+   * with WAL.
+   */
   readonly layout: Reread;
   seen: readonly Seen[];
   isBusy: boolean;
@@ -45,7 +57,7 @@ interface Lane {
 
 interface Measured {
   readonly disk: LowDisk;
-  /** Absent: it failed. */
+  /** The space usage by category. Absent if the measurement failed. */
   readonly takers?: readonly Taken[];
   readonly atMs: number;
 }
@@ -55,7 +67,7 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
   readonly reports = () => this.status;
   readonly #lanes = lanesOf(this.options.paths);
   readonly #stop = new AbortController();
-  /** By device, like `#measured`. */
+  /** The disks that are low on space. Like `#measured`, the map is keyed by device. */
   #low: ReadonlyMap<number, LowDisk> = new Map();
   readonly #measured = new Map<number, Measured>();
   #measuresFromMs = Number.NEGATIVE_INFINITY;
@@ -70,7 +82,7 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
     return { lowDisks };
   }
 
-  /** As they were seen last. */
+  /** All of the member's disks, as of their last check. */
   get disks(): readonly SeenDisk[] {
     return [...this.#byDevice().values()];
   }
@@ -85,7 +97,10 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
     );
   }
 
-  /** It looks at once when the Raft log meets a full disk: the others should know before this member may have to end. */
+  /**
+   * The disks are checked at once when the Raft log hits a full disk, so that the other members learn of it
+   * before this member may have to exit.
+   */
   wakesOn(): string {
     return this.options.consensus.raft.isDiskFull === true ? "full" : "";
   }
@@ -141,7 +156,7 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
     if (due.length > 0) void this.#measure(due);
   }
 
-  /** Never rejects. */
+  /** Measures what uses the space of the given disks. Never rejects. */
   async #measure(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
     const beganMs = this.options.clock.nowMs();
     this.#measuresFromMs = Number.POSITIVE_INFINITY;
@@ -161,7 +176,8 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
 
 function lanesOf(paths: MemberPaths): readonly Lane[] {
   const { backups } = paths;
-  // Backups are often on a network, and must not hide the other disks when that is away.
+  // Backups get a separate lane. They are often on a network file system, whose outage must not hide the
+  // other disks.
   const places: Lane["places"][] = [() => localPlaces(paths)];
   if (backups !== null) places.push(async () => [["backups", backups]]);
   return places.map((each) => ({ places: each, layout: new Reread(), seen: [], isBusy: false }));
@@ -174,7 +190,7 @@ async function readPlace([place, named]: Place, before: readonly Seen[]): Promis
   return { place, path: await realpath(named), device, room: await roomOf(named) };
 }
 
-/** Asks each device once. */
+/** Reads the free space of known directories again, with one `statfs` call for each device. */
 async function withRoomNow(before: readonly Seen[]): Promise<Seen[]> {
   const seen: Seen[] = [];
   for (const each of before) {
@@ -184,7 +200,7 @@ async function withRoomNow(before: readonly Seen[]): Promise<Seen[]> {
   return seen;
 }
 
-/** The room on the file system of a directory. */
+/** Reads the free and used space of a directory's file system. */
 export async function roomOf(directory: string): Promise<Room> {
   const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory, { bigint: true });
   return {

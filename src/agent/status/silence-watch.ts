@@ -2,15 +2,20 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { LocalStatus } from "../local-status.ts";
 
-/** For how long the supervisor or PostgreSQL has not answered, and PostgreSQL has been starting. */
+/**
+ * Measures for how long the supervisor or PostgreSQL has been unresponsive, and for how long PostgreSQL has
+ * been starting.
+ */
 export class SilenceWatch {
-  /** When the first look began that one of the two did not answer. */
+  /** The start of the first probe in the present series that the supervisor or PostgreSQL did not answer. */
   #silentSinceMs: number | null = null;
   #hangingSinceMs: number | null = null;
   #startingSinceMs: number | null = null;
   #replayingLsn: LocalStatus["replayingLsn"];
 
-  /** Adds a look that began at `beganAtMs`. */
+  /**
+   * Records a probe that began at `beganAtMs`, and returns the durations that the member's decision needs.
+   */
   note(
     { postgres: { kind }, replayingLsn }: LocalStatus,
     beganAtMs: number,
@@ -18,7 +23,7 @@ export class SilenceWatch {
   ): Pick<MemberView, "unansweredMs" | "startingMs"> {
     const isSilent = kind === "unknown" || kind === "unresponsive";
     this.#silentSinceMs = isSilent ? (this.#silentSinceMs ?? beganAtMs) : null;
-    // A standby that replays does not hang.
+    // A standby whose replay advances does not hang.
     const hangs = kind === "unresponsive" && replayingLsn === this.#replayingLsn;
     this.#replayingLsn = replayingLsn;
     this.#hangingSinceMs = hangs ? (this.#hangingSinceMs ?? nowMs) : null;

@@ -1,7 +1,13 @@
 /**
- * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
- * replaces no silent primary from which a standby still streams. So after a while the member has PostgreSQL stopped, which
- * leads to a failover. Ending only its streams would not do: a sender that hangs on that volume does not close its connection.
+ * Stops a *stranded* primary: one whose data and Raft log are both on a volume that hangs.
+ *
+ * 1. The member cannot report the stalled disk, because its Raft worker hangs on the same volume.
+ * 2. The leader sees only an unresponsive member, and does not replace an unresponsive primary from which a
+ *    standby still streams.
+ * 3. So after a while the member has its supervisor stop PostgreSQL, which leads to a failover.
+ *
+ * Terminating only the WAL senders would not be enough, because a sender that hangs on that volume does not
+ * close its connection.
  */
 
 import { messageOf } from "../../base/message-of.ts";
@@ -17,25 +23,35 @@ export interface StrandedWatchOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
 }
 
-/** Nothing is heard of the others meanwhile. Their storage may be stalled as well, and a failover would then only end sessions. */
+/**
+ * How long a stranded primary waits in case the stall is shared. It receives nothing from the other members
+ * meanwhile. Their storage may be stalled as well, and a failover would then only terminate sessions.
+ */
 const SHARED_STALL_MS_MAX = 15_000;
-/** The request may have failed. */
+/** The stop request is repeated at this interval, because it may have failed. */
 const AGAIN_MS = 1_000;
 const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
 
 export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements SideLoop {
   readonly name = "stranded-primary";
-  /** Since when the Raft worker owes an answer. It is asked only while the disk is stalled. */
+  /**
+   * Since when a request to the Raft worker has been unanswered. The worker is asked only while the disk is
+   * stalled.
+   */
   #askedAtMs: number | null = null;
   #endedAtMs = Number.NEGATIVE_INFINITY;
   #isAsking = false;
 
-  /** This primary's disk is stalled, and it would not hear of its successor. */
+  /**
+   * True if this primary's disk is stalled and its Raft worker hangs, so that it would not learn of a
+   * successor.
+   */
   get isStranded(): boolean {
     const { consensus, clock } = this.options;
     if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
     const { reign, spec } = consensus.state;
-    // No lease is renewed meanwhile, so waiting would not keep that primary.
+    // A primary under a lease does not wait for a shared stall to pass. Its lease is not renewed meanwhile,
+    // so waiting would not save it.
     const isLeased = reign !== null && isLeasedReign(reign);
     const patienceMs = Math.max(spec.timing.suspectMs, isLeased ? 0 : SHARED_STALL_MS_MAX);
     return clock.nowMs() - this.#askedAtMs >= patienceMs;
@@ -57,7 +73,7 @@ export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements Sid
     if (!this.isStranded || this.#isAsking || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
     this.#endedAtMs = clock.nowMs();
     this.#isAsking = true;
-    // Before the log, which may be on that volume, too.
+    // The request is sent before anything is logged, because the log file may be on the hanging volume too.
     supervisor
       .request(STOP)
       .then((response) => {

@@ -1,6 +1,10 @@
 /**
- * A standby that gives its member no session: it has not opened, a catalog is locked, or every login is refused. Only a primary may be able to
- * end that, so the supervisor tells from files and processes all that the way to a primary needs (`roadmap/0002-failover.md`).
+ * Determines the status of a standby on which its member cannot get a session: the server does not accept
+ * connections yet, a catalog is locked, or every login is refused.
+ *
+ * Such a condition may last until a primary writes more WAL, so a failover must not depend on a session.
+ * Everything that a failover needs to know about the standby is therefore derived from the files and
+ * processes that the supervisor sees (`roadmap/0002-failover.md`).
  */
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
@@ -8,32 +12,49 @@ import type { ProbedStatus } from "../../cluster/probed-server.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 import type { ProbePort } from "../ports.ts";
 
-/** A login that waits for a lock occupies a connection until it gets the lock, so such logins are begun rarely. */
+/**
+ * The timeout of the background login. It is long so that such logins are rare, because a login that waits
+ * for a lock occupies a connection until it gets the lock.
+ */
 const LOGIN_MS_MAX = 10_000;
 
-/** Looks again, for the end of the WAL. Null: the supervisor does not answer. */
+/**
+ * Asks the supervisor for a new report that includes the end of the WAL, which is searched from `knownLsn`.
+ * Resolves to null if the supervisor does not answer, or if the server has been restarted or promoted
+ * meanwhile.
+ */
 export type ReadEnd = (knownLsn: Lsn) => Promise<SupervisorReport | null>;
 
 export class UnopenedStandby {
   readonly #onAnswer: () => void;
   #instance: string | null = null;
-  /** Null: this server was not seen to have replayed all the WAL that it had at its start. */
+  /**
+   * The last replay position that was observed. Null until this server instance has been seen to have
+   * replayed all the WAL that it had at its start.
+   */
   #replayedLsn: Lsn | null = null;
+  /** The result of the probe that got no answer. Null if the server is not known to be unresponsive. */
   #unanswered: ProbedStatus | null = null;
   #isAsking = false;
 
-  /** `onAnswer` is called when a server answers that did not. */
+  /** @param onAnswer is called when an unresponsive server answers again. */
   constructor(onAnswer: () => void) {
     this.#onAnswer = onAnswer;
   }
 
-  /** Adds what was seen of the server that `instance` names. */
+  /**
+   * Records the replay position in `postgres`, if that is the status of the server instance that was probed
+   * last.
+   */
   note(postgres: PostgresStatus, instance: string | null): void {
     if (postgres.kind === "standby" && postgres.isReplayingOwnWal !== true && instance === this.#instance)
       this.#replayedLsn = postgres.replayedLsn;
   }
 
-  /** Asks a standby by SQL. One that gave no answer is waited for beside the loop, so that no step of a failover waits for it. */
+  /**
+   * Probes the standby by SQL. Once the standby has failed to answer, this returns the unresponsive status at
+   * once and retries in the background, so that no step of a failover waits for a login.
+   */
   async look(
     probe: ProbePort,
     deadlineMs: number,
@@ -47,7 +68,8 @@ export class UnopenedStandby {
     this.#unanswered = seen;
     if (this.#isAsking) return seen;
     this.#isAsking = true;
-    // The answer may be older than a pledge, so it only ends the waiting.
+    // The background probe may have read its answer before a pledge. So the answer is discarded, and only
+    // lets the next iteration probe again.
     void probe.look(LOGIN_MS_MAX, instance).then(({ kind }) => {
       this.#isAsking = false;
       if (kind === "unresponsive") return;
@@ -58,14 +80,16 @@ export class UnopenedStandby {
   }
 
   /**
-   * Null: it could not be promoted now, or that is not known.
+   * Derives the standby's status from the supervisor's report and the WAL files.
    *
-   * @param report with the server's processes. A WAL receiver that is gone by then adds nothing to the files that are read afterwards.
+   * @param report includes the server's processes. It must be older than the reading of the files: a WAL
+   * receiver that had already exited cannot add WAL to them.
+   * @returns null if the standby could not be promoted now, or if that is unknown.
    */
   async read({ replay, postmaster }: SupervisorReport, readEnd: ReadEnd): Promise<StandbyStatus | null> {
     const walReceiver = postmaster?.walReceiver;
     if (replay === undefined || replay.isLate || walReceiver === undefined) return null;
-    // PostgreSQL starts a WAL receiver only when it has replayed all that it has.
+    // PostgreSQL starts a WAL receiver only after it has replayed all the WAL on its disk.
     if (this.#replayedLsn === null && walReceiver === null && !replay.isWaiting) return null;
     const isPast = this.#replayedLsn !== null || walReceiver !== null;
     const knownLsn = Math.max(this.#replayedLsn ?? 0, (isPast ? replay.segmentLsn : null) ?? LSN_ZERO) as Lsn;
@@ -74,7 +98,8 @@ export class UnopenedStandby {
     const { systemIdentifier, consistentAt } = again.dataDirectory;
     const { timeline, lsn } = again.walEnd;
     if (consistentAt == null || lsn < consistentAt.lsn) return null;
-    // Replay that has run out of WAL closes its segment. One that sleeps with a segment open waits for a query, or is paused.
+    // The startup process closes its segment when it runs out of WAL. If it sleeps with a segment open,
+    // replay is waiting for a query, or is paused.
     const isHeldUp = walReceiver === null && replay.isAsleep && replay.segmentLsn !== null;
     const replayedLsn = replay.isWaiting && !isHeldUp ? lsn : (Math.min(knownLsn, lsn) as Lsn);
     const position = { timeline, receivedLsn: lsn, replayedLsn };

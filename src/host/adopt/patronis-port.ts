@@ -1,6 +1,7 @@
 /**
- * `health-listen` may be the port of a Patroni that still runs. It is Patroni's until that is paused and has ended: one that only restarts,
- * or comes up after a boot, could not start without its port.
+ * Handles a `health-listen` port that belongs to a Patroni which still runs. The port stays Patroni's until
+ * Patroni is paused and has exited. A Patroni that only restarts, or comes up after a reboot, could not start
+ * without its port.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -15,12 +16,15 @@ import { tryPort } from "../try-port.ts";
 
 const PATRONIS_PORT = 8008;
 
-/** Whether Patroni has managed this host's data, and no cluster has taken it over. */
+/** Checks whether Patroni has managed this host's data, and no guacamole cluster has adopted it yet. */
 export function isPatronisHost({ postgres }: Pick<MemberConfig, "postgres">): boolean {
   return postgres !== null && hasPatroniFile(postgres.dataDir) && !existsSync(join(postgres.dataDir, MARKER));
 }
 
-/** Whether `health-listen` is not opened at the start. A free port that Patroni does not use is. */
+/**
+ * Checks whether the member must wait for Patroni instead of opening `health-listen` at its start. A free
+ * port that Patroni does not use is opened at once.
+ */
 export function awaitsHealthPort(config: MemberConfig): boolean {
   const { healthListen, postgres } = config;
   if (healthListen === null || postgres === null || !isPatronisHost(config)) return false;
@@ -30,7 +34,10 @@ export function awaitsHealthPort(config: MemberConfig): boolean {
   return healthListen.port === (known?.apiPort ?? PATRONIS_PORT);
 }
 
-/** @param seen this member's last look at its PostgreSQL. */
+/**
+ * Returns the claim that decides when the member may open Patroni's port.
+ * @param seen returns this member's last observation of its PostgreSQL.
+ */
 export function claimOfPatroni(config: MemberConfig, seen: () => PostgresStatus | null, log: Log): PortClaim {
   log.info("member.health-port.awaited", { until: "Patroni is paused and has ended" });
   return {

@@ -1,4 +1,7 @@
-/** `guacamole release`: leaves a plain PostgreSQL on this host, with its configuration in its usual files. */
+/**
+ * Implements `guacamole release`, which ends guacamole's management of this host's PostgreSQL. It leaves a
+ * plain server, with its configuration in the usual files.
+ */
 
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -39,12 +42,18 @@ import {
   whyNotToDebian,
 } from "./release-former.ts";
 
-/** A clean shutdown writes a checkpoint. An older supervisor gives the whole of it this time. */
+/**
+ * The limit for stopping PostgreSQL. A clean shutdown writes a checkpoint, so the limit counts from the last
+ * progress. An older supervisor applies it to the whole shutdown.
+ */
 const STOP_LIMIT = { deadlineMs: 300_000, whileAdvancing: true } as const;
 const END_MS_MAX = 20_000;
 const POLL_MS = 50;
 
-/** Refused while the member runs, and while another one could take over. `onChange` is told before PostgreSQL is stopped. */
+/**
+ * Stops PostgreSQL and releases it. It is refused while the member runs, and while another member could fail
+ * over from this server. `onChange` is called before PostgreSQL is stopped.
+ */
 export async function release(
   configPath: string | null,
   onChange?: () => void,
@@ -75,7 +84,7 @@ export async function release(
   });
 }
 
-/** Before anything is stopped. */
+/** Returns why the server cannot be released, or null if it can. It is checked before anything is stopped. */
 function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): string | null {
   const contents = inspectDataDirectory(dataDirectory, majorOfData(dataDirectory) ?? 0);
   if (contents.kind === "absent") return `there is no data in ${dataDirectory}`;
@@ -87,14 +96,17 @@ function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): st
   const closed = whyNotToDebian(formerOf(paths));
   if (closed !== null) return closed;
   const { database } = storePaths(dataDir);
-  // No cluster counts on it, and its database is erased.
+  // No cluster relies on a removed member, and its database of the cluster state is erased.
   if (wasRemoved(database)) return null;
   const { state } = inspectStore(database);
   if (state === null || state.members.length === 1 || (state.pauses ?? []).length > 0) return null;
   return "the other members would fail over from this PostgreSQL when it stops. Start guacamole, run 'guacamole pause --reason …', and stop it again";
 }
 
-/** PostgreSQL, and then the supervisor, which would start it again. The lock shows that none is left. */
+/**
+ * Stops PostgreSQL, and then the supervisor, which would otherwise start it again. Taking the supervisor's
+ * lock proves that no supervisor remains. On success the caller holds that lock.
+ */
 async function stopEverything(
   config: MemberConfig,
   postgres: PostgresConfig,
@@ -115,7 +127,10 @@ async function stopEverything(
   return ok(null);
 }
 
-/** The mark goes last: after an interruption the command can be repeated. */
+/**
+ * Writes the plain configuration, and moves guacamole's state directory aside. The data directory's marker
+ * file is removed only after the configuration is complete, so that an interrupted command can be repeated.
+ */
 function letGo(paths: StatePaths, binDirectory: string): Result<Released, string> {
   const { dataDirectory, stateDirectory } = paths;
   const kept = readJson(paths.settingsFile);
@@ -163,7 +178,10 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   });
 }
 
-/** The host may lose the executable next. */
+/**
+ * Replaces guacamole's own program in `archive_command` and `restore_command` with shell commands, because
+ * the executable may be uninstalled after the release.
+ */
 function withoutOwnProgram(settings: ManagedSettings): ManagedSettings {
   const parameters = { ...settings.parameters };
   for (const name of ["archive_command", "restore_command"] as const) {
@@ -173,7 +191,10 @@ function withoutOwnProgram(settings: ManagedSettings): ManagedSettings {
   return { ...settings, parameters };
 }
 
-/** Nobody would move them on. PostgreSQL is stopped, and at its start removes the slots whose directories end in `.tmp`. */
+/**
+ * Drops the slots that retain WAL for other members, because nothing would advance them after the release.
+ * PostgreSQL is stopped, and at its next start it removes the slots whose directories end in `.tmp`.
+ */
 function dropRetentionSlots(dataDirectory: string): void {
   const slots = join(dataDirectory, "pg_replslot");
   for (const name of readdirSync(slots))
@@ -181,7 +202,10 @@ function dropRetentionSlots(dataDirectory: string): void {
       renameDurably(join(slots, name), join(slots, `${name}.tmp`));
 }
 
-/** The data directory's own settings. They are put aside first, because a release that was interrupted has replaced that file. */
+/**
+ * Returns the settings of the data directory's own `postgresql.conf`. They are saved in the state directory
+ * first, because an interrupted release may already have replaced that file.
+ */
 function baseOf({ stateDirectory }: StatePaths, baseFile: string): string {
   const aside = join(stateDirectory, "base-at-release.conf");
   if (!existsSync(aside))

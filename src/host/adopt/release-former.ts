@@ -1,4 +1,7 @@
-/** What `guacamole release` does with the configuration that a server had before it was taken over. */
+/**
+ * Handles the configuration that a server had before its adoption, when `guacamole release` gives the server
+ * back.
+ */
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { FormerConfiguration, StartConf } from "../../cluster/adopt/former-starts.ts";
@@ -28,15 +31,22 @@ import type { StatePaths } from "../../supervisor/state-directory.ts";
 
 type DebianCluster = FormerConfiguration & { readonly start: StartConf };
 
+/** The configurations outside guacamole that name the data directory. */
 export interface Former {
-  /** Null: no cluster of Debian's names the data directory. */
+  /** The Debian cluster that gets the server back. Null if no Debian cluster names the data directory. */
   readonly debian: DebianCluster | null;
-  /** Debian's clusters from before a major upgrade. Their tools cannot start the data, and a purge of the old major would delete it. */
+  /**
+   * The Debian clusters from before a major upgrade. Their tools cannot start the data, and purging the old
+   * major version's package would delete it.
+   */
   readonly outgrown: readonly FormerConfiguration[];
   readonly others: readonly FormerConfiguration[];
 }
 
-/** Also where an earlier release took the server over, and left Debian's files as they were. */
+/**
+ * Finds the former configurations of the data directory. It also finds them if an earlier guacamole release
+ * adopted the server, and left Debian's files unchanged.
+ */
 export function formerOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): Former {
   const all = findConfigurations(paths, recordedConfigFiles(paths), debianRoot);
   const major = majorOfData(paths.dataDirectory);
@@ -54,7 +64,9 @@ export function formerOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): Former {
   };
 }
 
-/** Null: nothing is in the way. */
+/**
+ * Returns why this user cannot hand the configuration back to Debian's tools, or null if nothing prevents it.
+ */
 export function whyNotToDebian({ debian, outgrown }: Former): string | null {
   const kept = outgrown.find(({ isWritable }) => !isWritable);
   if (kept !== undefined)
@@ -63,7 +75,10 @@ export function whyNotToDebian({ debian, outgrown }: Former): string | null {
   return `this user may not write the configuration to ${dirname(debian.file)}, where Debian's tools read it: run this command as root`;
 }
 
-/** Debian has keys and data in the data directory, and the rest in the cluster's directory. */
+/**
+ * Returns the paths of the configuration in Debian's layout. Keys stay in the data directory, and the
+ * configuration files go into the Debian cluster's directory.
+ */
 export function debiansPlaces(usual: ConfigPlaces, { file }: DebianCluster): ConfigPlaces {
   const beside = (name: string) => join(dirname(file), name);
   return { ...usual, configFile: file, hbaFile: beside("pg_hba.conf"), identFile: beside("pg_ident.conf") };
@@ -72,7 +87,11 @@ export function debiansPlaces(usual: ConfigPlaces, { file }: DebianCluster): Con
 const FOR_COPIES =
   "# For a copy of this data directory, and for pg_ctl. Debian's tools start the server with another file:";
 
-/** @param text of the released `postgresql.conf`. `start.conf` comes last: nothing starts with half of the files. */
+/**
+ * Writes the released configuration into the Debian cluster. `start.conf` is changed last, so that nothing
+ * starts the server with only half of the files.
+ * @param text the contents of the released `postgresql.conf`.
+ */
 export function giveToDebian(
   paths: StatePaths,
   { file, start }: DebianCluster,
@@ -86,7 +105,8 @@ export function giveToDebian(
     write(Buffer.from(unguardedText(paths, file), "latin1")),
   );
   emptyConfD(directory);
-  // Every user may read postgresql.conf: Debian's psql finds the port there.
+  // Secrets go into `postgresql.auto.conf`. Every user may read `postgresql.conf`, because Debian's `psql`
+  // finds the port there.
   const secrets = secretsIn(text);
   addToAutoConf(paths.dataDirectory, secrets);
   const open = withoutOwnedSettings(text, new Set(secrets.keys())).trimEnd();
@@ -96,7 +116,7 @@ export function giveToDebian(
     ...(isSamePlace(directory, paths.dataDirectory)
       ? []
       : [`data_directory = ${quoteSetting(paths.dataDirectory)}`]),
-    // systemd's unit waits for this file.
+    // The systemd unit waits for this PID file.
     ...(root === DEBIAN_ROOT
       ? [`external_pid_file = ${quoteSetting(`/var/run/postgresql/${version}-${name}.pid`)}`]
       : []),
@@ -104,7 +124,8 @@ export function giveToDebian(
     "include_dir = 'conf.d'",
     "",
   ];
-  // It must not include Debian's file, which names the data directory: a server on a copy would work in the original.
+  // The data directory's `postgresql.conf` must not include Debian's file, which sets `data_directory`. A
+  // server that is started on a copy would otherwise work in the original directory.
   if (!isSamePlace(baseFile, file))
     writeDataFile(baseFile, `${FOR_COPIES}\n# ${file}\n\n${open}\n`, baseFile);
   replaceFile(file, Buffer.from(own.join("\n")).toString("latin1"));
@@ -122,7 +143,10 @@ export function giveToDebian(
   };
 }
 
-/** Of the files that not every user reads, `pg_upgradecluster` takes only this one along. What it sets already was in force, and stays. */
+/**
+ * Adds settings to `postgresql.auto.conf`. Of the files that not every user may read, `pg_upgradecluster`
+ * copies only this one. A setting that the file already has was in effect, and stays unchanged.
+ */
 function addToAutoConf(dataDirectory: string, lines: ReadonlyMap<string, string>): void {
   const file = autoConfOf(dataDirectory);
   const former = existsSync(file) ? readFileSync(file, "utf8") : "";
@@ -131,7 +155,10 @@ function addToAutoConf(dataDirectory: string, lines: ReadonlyMap<string, string>
   if (added.length > 0) writeDataFile(file, `${[former.trimEnd(), ...added].join("\n").trimStart()}\n`, file);
 }
 
-/** Its files have had no effect since the takeover, and would now overrule the present settings. */
+/**
+ * Moves Debian's `conf.d` aside, and creates an empty one. Its files have had no effect since the adoption,
+ * and would otherwise override the current settings.
+ */
 function emptyConfD(directory: string): void {
   const confD = join(directory, "conf.d");
   if (pathsIn(confD).length > 0) renameDurably(confD, freeName(`${confD}.before-release`));
@@ -141,7 +168,11 @@ function emptyConfD(directory: string): void {
   if (statSync(confD).uid === process.getuid?.() || process.getuid?.() === 0) chmodSync(confD, 0o755);
 }
 
-/** A line that stays has no effect once the state directory is gone. @returns what has to be known of these files. */
+/**
+ * Renames the configurations from before a major upgrade, and removes guacamole's start guard from the other
+ * former configurations. A guard line that cannot be removed has no effect once the state directory is gone.
+ * @returns the notices about these files for the user.
+ */
 export function liftGuards(paths: StatePaths, { outgrown, others }: Former): readonly string[] {
   for (const { file } of outgrown) renameDurably(file, freeName(`${file}.before-release`));
   return others.map(({ file, isGuarded, isWritable }) => {
@@ -150,14 +181,14 @@ export function liftGuards(paths: StatePaths, { outgrown, others }: Former): rea
   });
 }
 
-/** Keeps the first version of a file that is about to be replaced. */
+/** Saves a copy of a file that is about to be replaced, unless an earlier copy exists. */
 export function keepFormer(file: string): void {
   const former = `${file}.before-release`;
   if (existsSync(file) && !existsSync(former))
     writeDataFile(former, (write) => write(readFileSync(file)), file);
 }
 
-/** The path, with a number if it exists. */
+/** Returns the path, with a number appended if it already exists. */
 export function freeName(path: string): string {
   let name = path;
   for (let number = 2; existsSync(name); number += 1) name = `${path}-${number}`;

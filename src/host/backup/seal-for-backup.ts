@@ -1,4 +1,4 @@
-/** The cluster state for a backup that begins on this host. */
+/** Encrypts the cluster state, so that a backup that starts on this host can include it. */
 import { readFile, rm } from "node:fs/promises";
 import { sealState } from "../../api/backup/sealed-state.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -8,7 +8,11 @@ import type { SealedState } from "../../cluster/backup/state-keys.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { SEALED_CHARACTERS_MAX } from "../../supervisor/socket/line-framing.ts";
 
-/** Empty: the spec has no key, or it has failed. The data is backed up all the same, and the list of backups shows what it lacks. */
+/**
+ * Returns a snapshot of the cluster state, encrypted for the spec's public keys. The result is empty if the
+ * spec has no key, or if the snapshot cannot be taken or encrypted, or is too large. The data is then backed
+ * up all the same, and the list of backups shows that this backup lacks the cluster state.
+ */
 export async function sealForBackup(
   consensus: Pick<Consensus, "state" | "backup">,
   clock: Clock,

@@ -4,7 +4,11 @@ import type { OwnPostgres } from "../local-postgres.ts";
 
 const OLD_SUPERVISOR = "the supervisor runs an older release: 'guacamole status' says how it is replaced";
 
-/** Answers `TRY_ARCHIVE` for this host. @throws {Error} if its supervisor does not answer. */
+/**
+ * Answers the host call `TRY_ARCHIVE`, which asks whether this host could archive WAL to a directory or a
+ * pgBackRest stanza.
+ * @throws {Error} if the host's supervisor does not answer.
+ */
 export async function tryArchive(
   { supervisor, backupTool: tool }: OwnPostgres,
   setting: RequestOf<"try-archive">,

@@ -1,4 +1,7 @@
-/** Reads the owner's files for PostgreSQL's port. Errors are sentences for people, with the keys of the configuration. */
+/**
+ * Reads and validates the user's custom TLS files for PostgreSQL's port. Each error is a sentence for the
+ * user, and names the configuration key.
+ */
 
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -16,10 +19,16 @@ const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";
 const LISTS_KEY = "[postgres] client-crl-file in guacamole.toml";
 
-/** With the certificates they fit into one request to the supervisor. */
+/**
+ * The limit for the client CAs and their revocation lists. Together with the server's certificates they must
+ * fit into one request to the supervisor.
+ */
 const CLIENTS_CHARACTERS_MAX = 900 * 1024;
 
-/** For the loop that brings them to PostgreSQL. */
+/**
+ * Returns the functions with which a side loop reads the files, before it sends their contents to the
+ * supervisor.
+ */
 export function readersOf({ shown, clients }: OwnTlsConfig) {
   return {
     shown: shown && (() => readShown(shown)),

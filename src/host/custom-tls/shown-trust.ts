@@ -1,27 +1,35 @@
-/** Finds what a pooler needs to verify the owner's certificate. It errs towards "cannot": a pooler that is wrongly told to verify serves nobody. */
+/**
+ * Finds what a pooler needs to verify a custom server certificate: the root CA, and whether the certificate
+ * names the host. In doubt the result is that it cannot be verified, because a pooler whose verification
+ * fails serves no client.
+ */
 
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { ShownTrust } from "../../cluster/member.ts";
 
-/** Debian's and Red Hat's. */
+/** The system's CA bundles on Debian and on Red Hat. */
 const HOST_BUNDLES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const SERVER_USE = "1.3.6.1.5.5.7.3.1";
-/** OpenSSL's security level 2, which distributions set. */
+/** The smallest RSA key that OpenSSL accepts at security level 2, which distributions set. */
 const RSA_BITS_MIN = 2_048;
 
 export interface ShownHere {
-  /** The server's certificate first. */
+  /** The server's certificate, followed by its chain. */
   readonly chainPem: string;
-  /** Of `client-ca-file`. Empty: there is none. */
+  /** The contents of `client-ca-file`. Empty if that file is not configured. */
   readonly clientsPem: string;
-  /** As poolers name the server. */
+  /** The host name or address by which poolers connect to the server. */
   readonly host: string;
 }
 
-/** The root is looked for after the certificate, among the CAs for clients, and among the host's own. @throws if a file cannot be read. */
+/**
+ * Determines how a pooler can verify the server's certificate. The root CA is searched for in the
+ * certificate's own file and among the CAs for clients, and then in the host's CA bundles.
+ * @throws if a file cannot be read.
+ */
 export function shownTrustOf(
   { chainPem, clientsPem, host }: ShownHere,
   wallMs: number,
@@ -48,7 +56,10 @@ export function shownTrustOf(
   };
 }
 
-/** Null: it leads to none of these roots. OpenSSL trusts no intermediate CA by itself. */
+/**
+ * Extends a certificate chain until it ends at one of `roots`. Returns null if the chain leads to none of
+ * them. A root is required, because OpenSSL does not trust an intermediate CA by itself.
+ */
 function pathToRoot(
   path: readonly X509Certificate[],
   sent: readonly X509Certificate[],
@@ -78,7 +89,10 @@ function isValid({ validFromDate, validToDate }: X509Certificate, wallMs: number
   return validFromDate.getTime() <= wallMs && wallMs < validToDate.getTime();
 }
 
-/** `keyUsage` has the extended ones, and is absent where they are not limited. */
+/**
+ * Checks whether the certificate may authenticate a server, and has no RSA key that is too short. `keyUsage`
+ * lists the extended key usages, and is absent if they are not restricted.
+ */
 function isForServers({ keyUsage, publicKey }: X509Certificate): boolean {
   const bits = publicKey.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN;
   return (keyUsage?.includes(SERVER_USE) ?? true) && bits >= RSA_BITS_MIN;

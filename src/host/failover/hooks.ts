@@ -1,13 +1,17 @@
 /**
- * Runs the host owner's programs when the member's role changes, before a switchover, and after a change of the primary. They run as
- * PostgreSQL's system user, with a time limit. Nothing waits for them except a switchover for before-switchover. Each result is in the
- * member's status and in an event.
+ * Runs the hook programs of the host's owner: when the member's role changes, before a switchover, and after
+ * a change of the primary. They run as PostgreSQL's system user, with a time limit. Nothing waits for a hook,
+ * except that a switchover waits for `before-switchover`. Each result appears in the member's status and in
+ * an event.
  *
- * A primary that is being replaced is told so at once (`none`): an address must not be on two hosts. If its hook for `primary` still
- * runs, that is ended first.
+ * A primary that is being replaced runs its hook for the role `none` immediately, because a virtual IP
+ * address must not be on two hosts. If its hook for the role `primary` is still running, that hook is
+ * terminated first.
  *
- * The order: first the hook for a new role, then the one for the change that caused it. Each runs one at a time, and is retried if it
- * fails. Files record what has run, so after a restart missed hooks run. A hook can run twice, but it is never left out.
+ * The hook for a new role runs before the hook for the change of the primary that caused it. Hooks of each
+ * kind run one at a time, and are retried if they fail. Files record which hooks have run, so missed hooks
+ * run after a restart. A hook can run twice, but is not left out, unless its role is outdated or its change
+ * is older than `NEWS_MS_MAX`.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { HooksPort } from "../../agent/ports.ts";
@@ -27,19 +31,27 @@ export interface HooksOptions {
   readonly user: string;
   readonly member: string;
   readonly cluster: () => string;
-  /** The role of the last run, and the `place` where it ran. Without a place the run has not ended. */
+  /**
+   * The file with the role for which `on-role-change` ran last, and the `place` in which it ran. If the
+   * second line is missing, that run did not finish.
+   */
   readonly toldRoleFile: string;
-  /** What a hook set up is gone in another one: the boot of the host, and its network. */
+  /**
+   * Identifies the host's boot and its network namespace. If either changes, whatever a hook has set up is
+   * gone, so the hook must run again.
+   */
   readonly place: string;
-  /** The changes of the primary whose hooks have run, one key per line. */
+  /** The file that lists the changes of the primary whose hooks have run, with one key on each line. */
   readonly toldChangesFile: string;
-  /** Called with the result of each run, attempts included. */
+  /** Called with the final result of each hook, which includes the number of attempts. */
   readonly onResult: (result: HookResult) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** The names in Patroni's callbacks. */
+/**
+ * The action that each hook receives as its first argument. The names follow those of Patroni's callbacks.
+ */
 const ACTIONS: Readonly<Record<HookName, string>> = {
   "on-role-change": "on_role_change",
   "before-switchover": "before_switchover",
@@ -47,19 +59,22 @@ const ACTIONS: Readonly<Record<HookName, string>> = {
   "after-failover": "after_failover",
 };
 
-/** Older changes are skipped: a member that joins, or was away, learns of all of them at once. */
+/**
+ * No hook runs for a change of the primary that is older than this, because a member that joins, or was away,
+ * learns of all earlier changes at once.
+ */
 const NEWS_MS_MAX = 10 * 60_000;
-/** The pause before the second attempt. It doubles before each further one. */
+/** The delay before the second attempt. It doubles before each further attempt. */
 const RETRY_MS = 1_000;
 
 interface Run {
   readonly hook: HookName;
   readonly program: string;
   readonly role: ServedRole | null;
-  /** Arguments after the action, the role and the cluster. */
+  /** The arguments that follow the action, the role and the cluster's name. */
   readonly words: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
-  /** Ends the program. */
+  /** Aborting this signal terminates the program. */
   readonly stop?: AbortSignal;
 }
 
@@ -67,13 +82,13 @@ export class Hooks implements HooksPort {
   readonly #options: HooksOptions;
   #told: ServedRole | null;
   #wanted: ServedRole | null;
-  /** Aborted when another role is wanted. */
+  /** Aborted when the role changes again, which makes the current run of `on-role-change` outdated. */
   #outdated = new AbortController();
-  /** What a primary has, such as an address, may still be here. */
+  /** Whether this host may still hold what a hook has set up for a primary, such as a virtual IP address. */
   #mayHold: boolean;
-  /** Resolved when no hook for a role is due. */
+  /** Resolves when no run of `on-role-change` is pending any more. Null if none is pending now. */
   #rolesTold: Promise<void> | null = null;
-  /** Keys of changes whose hooks have run or wait. */
+  /** The keys of the changes of the primary whose hooks have run or are queued. */
   readonly #seen: Set<string>;
   readonly #waiting: PrimaryChange[] = [];
   #isTellingChanges = false;
@@ -113,7 +128,10 @@ export class Hooks implements HooksPort {
     ];
   }
 
-  /** `none` is news only to a host that had the primary. */
+  /**
+   * Runs `on-role-change` if the role has changed. The role `none` is reported only on a host whose last role
+   * was `primary`.
+   */
   tellRole(role: ServedRole | null): void {
     if (role === null || role === this.#wanted || (role === "none" && !this.#mayHold)) return;
     this.#wanted = role;
@@ -135,7 +153,10 @@ export class Hooks implements HooksPort {
     if (this.#waiting.length > 0) void this.#tellWaiting();
   }
 
-  /** Called on the primary before anything changes. The error is the hook's reason for a refusal. */
+  /**
+   * Runs the hook `before-switchover`, on the primary and before anything changes. The error is the hook's
+   * reason for a refusal.
+   */
   async beforeSwitchover(to: string): Promise<Result<null, string>> {
     const { beforeSwitchover: program } = this.#options.config;
     if (program === null) return ok(null);
@@ -143,7 +164,10 @@ export class Hooks implements HooksPort {
     return this.#run({ hook: "before-switchover", program, role: "primary", words: [to], environment }, 1);
   }
 
-  /** One at a time. If the role changes several times meanwhile, the hook runs only for the last one. */
+  /**
+   * Runs `on-role-change` until the current role has been reported, one run at a time. If the role changes
+   * several times during a run, the hook runs again only for the last role.
+   */
   async #tellRoles(): Promise<void> {
     const { config, toldRoleFile, place } = this.#options;
     const { onRoleChange: program } = config;
@@ -151,9 +175,11 @@ export class Hooks implements HooksPort {
       const role = this.#wanted;
       const run: Run = { hook: "on-role-change", program, role, words: [], environment: {} };
       const outdated = this.#outdated.signal;
-      // Noted before: the next member must give an address back, even if this one dies before the hook ends.
+      // The role `primary` is recorded before the hook runs. The next member process must release a virtual
+      // IP address, even if this process dies before the hook finishes.
       if (role === "primary") this.#note(toldRoleFile, [role]);
-      // A hook for another role may be giving an address back, so it runs to its end.
+      // Only the hook for `primary` is terminated when it is outdated. A hook for another role may be
+      // releasing an address, so it runs to completion.
       const ran = await this.#run(
         role === "primary" ? { ...run, stop: outdated } : run,
         config.attempts,
@@ -206,12 +232,12 @@ export class Hooks implements HooksPort {
     try {
       writeWhole(file, `${lines.join("\n")}\n`, 0o600);
     } catch (error) {
-      // The hook runs again after a restart: better twice than not at all.
+      // Without the record the hook runs again after a restart, which is better than not running it.
       this.#options.log.warn("hook.not-noted", { file, error: String(error) });
     }
   }
 
-  /** Runs the program until it succeeds, with a limit for the attempts, and only until it is outdated. */
+  /** Runs the program until it succeeds, `attemptsMax` is reached, or `outdated` is aborted. */
   async #run(
     run: Run,
     attemptsMax: number,
@@ -221,7 +247,7 @@ export class Hooks implements HooksPort {
     for (let attempts = 1; ; attempts += 1) {
       const outcome = await this.#runOnce(run, attempts);
       if (!outcome.ok && attempts < attemptsMax && !outdated.aborted) {
-        // It rejects only when it is aborted.
+        // The sleep rejects only when it is aborted.
         await clock.sleep(RETRY_MS * 2 ** (attempts - 1), outdated).catch(() => undefined);
         if (!outdated.aborted) continue;
       }
@@ -264,7 +290,7 @@ export class Hooks implements HooksPort {
 }
 
 const TOLD_CHARACTERS = 300;
-/** More than the cluster remembers. */
+/** How many keys the file of handled changes retains. This is more than the cluster state remembers. */
 const TOLD_CHANGES_MAX = 200;
 
 const ROLES: readonly ServedRole[] = ["primary", "replica", "none"];

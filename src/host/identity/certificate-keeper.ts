@@ -1,6 +1,12 @@
 /**
- * Keeps a member's certificates valid: renews its own before it expires, reads the owner's again when its files change, trusts the CAs
- * of the cluster state, and passes new certificates to everything that uses them, without a restart.
+ * Keeps a member's certificates valid, without a restart (`roadmap/0012-certificates.md`). The loop renews
+ * the member's certificate before it expires, reloads the API's custom certificate when its files change, and
+ * trusts the CAs of the cluster state. It passes each change to the consumers: the peer transport, the API
+ * and PostgreSQL.
+ *
+ * The CA's key is in the cluster state, so a member signs its certificate itself, and needs no leader for
+ * that. A CA is reported as trusted only after every consumer has loaded it, because the leader advances a CA
+ * rotation on these reports.
  */
 
 import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
@@ -42,31 +48,46 @@ import type { OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
 
 /** A part of the member that uses certificates. */
 export interface CertificateTaker {
-  /** For the log. */
+  /** The consumer's name in the log and in warnings. */
   readonly name: string;
-  /** It also uses the owner's certificate. */
+  /** Whether the consumer also presents the API's custom certificate. */
   readonly showsOwn: boolean;
-  /** It refuses revoked certificates of roles. Absent: it never sees any. */
+  /**
+   * True if the consumer refuses revoked role certificates, and so needs the revocation lists. If absent, the
+   * consumer never sees role certificates.
+   */
   readonly refusesRevoked?: true;
-  /** Uses these from now on. After an error they are offered again at the next look. */
+  /**
+   * Makes the consumer use these certificates from now on. After an error they are offered again at the next
+   * check.
+   */
   take(tls: MemberTls, own: OwnCertificate | null): Promise<Result<void, string>>;
 }
 
 export interface CertificateKeeperOptions {
   readonly dataDirectory: string;
   readonly subject: Omit<MemberSubject, "clusterId">;
-  /** The present cluster state. */
+  /** Returns the present cluster state. */
   readonly cluster: () => AgreedCluster;
-  /** Whether this member knows the latest cluster state. */
+  /** Returns whether this member knows the latest cluster state. */
   readonly isUpToDate: () => Promise<boolean>;
-  /** Null: the API uses the member's certificate. */
+  /** The files of the API's custom certificate. Null if the API uses the member's certificate. */
   readonly own: OwnCertificateFiles | null;
-  /** PostgreSQL has revocation lists of the owner's CAs. Absent: it has none. */
+  /**
+   * Returns whether PostgreSQL has revocation lists of custom client CAs, in which case the cluster's CAs
+   * need lists too. If absent, it has none.
+   */
   readonly needsLists?: () => boolean;
   readonly takers: readonly CertificateTaker[];
-  /** The certificates that PostgreSQL has. Null: unknown. A member without PostgreSQL has no such function. */
+  /**
+   * Returns the certificates that PostgreSQL has, or null if they are unknown. The option itself is null on a
+   * member without PostgreSQL.
+   */
   readonly installed: (() => MemberTls | null) | null;
-  /** From 0 to 1, different for each member: how much earlier it renews. */
+  /**
+   * A number from 0 to 1, different for each member, that says how much earlier the member renews its
+   * certificate.
+   */
   readonly earliness: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -81,43 +102,55 @@ interface Signing {
   readonly isOfAuthority: boolean;
 }
 
-/** How soon a changed file is noticed. */
+/** The interval between checks, which is how soon a changed file is noticed. */
 const LOOK_EVERY_MS = 5_000;
-/** While the CA is being replaced, other members wait for this one. */
+/** The interval during a CA rotation, when the other members wait for this one. */
 const CHANGING_LOOK_EVERY_MS = 500;
 
 export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implements SideLoop {
   readonly name = "certificates";
+  /** The consumers that have not loaded the latest certificates yet. */
   readonly #waiting = new Set<CertificateTaker>();
   #tls = readMemberTls(this.options.dataDirectory);
-  /** The certificates that all parts have taken. Null: unknown yet. */
+  /** The certificates that all consumers have loaded. Null if that is not known yet. */
   #taken: MemberTls | null = null;
-  /** Which step of a CA replacement was known before that. Null: none. */
+  /**
+   * The step of the CA rotation that this member knew before it set `#taken`. Null if there was no rotation.
+   */
   #takenStep: AuthorityStep | null = null;
   readonly #revocations = new Revocations();
-  /** How many revocations are in the lists on disk, and in those of PostgreSQL. */
+  /**
+   * How many revocations the lists on disk cover. `#refusedCount` is the same number for the lists that
+   * PostgreSQL has.
+   */
   #revocationCount = 0;
   #refusedCount = 0;
   #renewalProblem: string | null = null;
   #status: CertificatesStatus | null = null;
-  /** The names come from the configuration, which does not change while the process runs. */
+  /**
+   * The certificate's names are checked only once, because they come from the configuration, which does not
+   * change while the process runs.
+   */
   #areNamesChecked = false;
   readonly #read = remembering(readCertificate);
   readonly #signerOf = remembering(signerOf);
   readonly #describeTaken = remembering(describeTaken);
 
-  /** As of the last look. */
+  /** The status as of the last check. Null before the first check. */
   get status(): CertificatesStatus | null {
     return this.#status;
   }
 
-  /** @returns milliseconds until the next one. */
+  /** @returns the milliseconds until the next check. */
   async turn(): Promise<number> {
     await this.look();
     return this.options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
   }
 
-  /** Does everything that is due. Never rejects: failures are tried again at the next look. */
+  /**
+   * Updates the trusted CAs, renews the certificate if that is due, and passes any change to the consumers.
+   * Never rejects: whatever fails is tried again at the next check.
+   */
   async look(): Promise<void> {
     const { authorityChange } = this.options.cluster();
     try {
@@ -144,8 +177,9 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
   }
 
   /**
-   * Written to disk before it is used, so that a new CA is also trusted after a restart. A CA never comes without its revocation list,
-   * if there are lists.
+   * Updates the trusted CAs and the revocation lists. They are written to disk before they are used, so that
+   * a new CA is also trusted after a restart. If there are revocation lists, a CA is never added without its
+   * list.
    */
   async #trust(): Promise<void> {
     const { cluster, clock, log } = this.options;
@@ -200,7 +234,9 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
   }
 
   /**
-   * The CA that signs for this member now, and whether its certificate may stay. If the member may have an old state, it keeps its CA.
+   * Returns the CA that signs for this member now, and whether the member's certificate may stay. If the two
+   * CAs have been swapped and the member's state may be out of date, the member keeps the CA of its
+   * certificate.
    */
   async #signing(): Promise<Signing> {
     const { cluster, isUpToDate } = this.options;
@@ -254,10 +290,16 @@ export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implem
   }
 }
 
-/** There are never more in use at a time. Others are read again. */
+/**
+ * The size limit of each cache. No more certificates than this are in use at a time, and a dropped entry is
+ * only parsed again.
+ */
 const REMEMBERED_MAX = 8;
 
-/** Certificates do not change. Without this, each look would read them all, a fifth of an idle member's work. */
+/**
+ * Caches the results of `read`, which is safe because a certificate never changes. Otherwise each check would
+ * parse all certificates, which would be a fifth of an idle member's work.
+ */
 function remembering<K, V>(read: (what: K) => V): (what: K) => V {
   const known = new Map<K, V>();
   return (what) => {
@@ -276,7 +318,7 @@ function describeTaken(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "is
   return { trusted, ...(signer === null ? {} : { issuer: fingerprint(signer) }) };
 }
 
-/** The one of the trusted CAs on disk. Null: none of them. */
+/** Returns the trusted CA on disk that has signed the member's certificate, or null if none of them has. */
 function signerOf({ certificatePem, caPem }: MemberTls): string | null {
   return certificatesIn(caPem).find((authority) => isSignedBy(certificatePem, authority)) ?? null;
 }

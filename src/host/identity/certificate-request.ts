@@ -1,6 +1,9 @@
 import { createKeyAndRequest, requestFor } from "../../peer/certificates.ts";
 
-/** For the command line: for the existing key, or for a new one. */
+/**
+ * Creates a certificate request for the command line, with the existing private key, or with a new key if
+ * there is none.
+ */
 export async function certificateRequest(
   commonName: string,
   presentKeyPem: string | null,

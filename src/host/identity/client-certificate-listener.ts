@@ -1,7 +1,8 @@
 /**
- * The API's port for client certificates (`roadmap/0014-identity.md`). The runtime does not tell an HTTP handler which certificate the
- * client has, so TLS ends here. Each client with a valid certificate gets an HTTP server of its own behind a private Unix socket, which
- * knows its client. Others never speak HTTP.
+ * The API's port for client certificates (`roadmap/0014-identity.md`). Bun does not show an HTTP handler
+ * which certificate the client has presented, so this listener terminates TLS itself. Each connection with a
+ * valid certificate is proxied to a separate HTTP server behind a private Unix socket, and that server knows
+ * its client. Clients without a valid certificate never reach HTTP.
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -19,9 +20,11 @@ import { readShownCertificate } from "../../peer/shown-certificate.ts";
 export interface ClientCertificateListenerOptions {
   readonly api: Api;
   readonly listen: HostPort;
-  /** For its sockets. It is created and removed here, with its contents. */
+  /**
+   * The directory for the private Unix sockets. The listener creates it, and removes it with its contents.
+   */
   readonly directory: string;
-  /** Absent: a minute. */
+  /** How long a new connection may exist before the first answer starts. If absent, one minute. */
   readonly firstAnswerMs?: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -29,17 +32,23 @@ export interface ClientCertificateListenerOptions {
 
 const HANDSHAKES = { deadlineMs: 10_000, countMax: 128 };
 const CONNECTIONS_MAX = 256;
-/** BoringSSL's message. */
+/** BoringSSL's error message for a client that sent no certificate. */
 const NO_CERTIFICATE = /PEER_DID_NOT_RETURN_A_CERTIFICATE/;
-/** Each can be used again once its client is connected. */
+/**
+ * How many socket file names are used in rotation. A name is free again as soon as its connection is
+ * established.
+ */
 const NAMES = 100_000;
 const RETRY_MS = 5_000;
 /**
- * A client must have sent a request and received the start of the answer in this time. The runtime ends idle connections only after
- * their first request.
+ * Within this time a client must have sent a request and received the start of the answer. Bun closes idle
+ * connections only after their first request.
  */
 const FIRST_ANSWER_MS = 60_000;
-/** The largest amount of unread data of a client: more than any request of the API. */
+/**
+ * The maximum of a client's data that is buffered until its server reads it. The limit is larger than any
+ * request of the API.
+ */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;
 
 export class ClientCertificateListener {
@@ -58,17 +67,17 @@ export class ClientCertificateListener {
     this.#options = options;
   }
 
-  /** Null: it is closed. */
+  /** The port on which the listener accepts connections, or null if it is closed. */
   get port(): number | null {
     return this.#listener?.port ?? null;
   }
 
-  /** Why it is closed although it should be open. */
+  /** Why the port is closed although it should be open. Null if there is no problem. */
   get problem(): string | null {
     return this.#problem;
   }
 
-  /** Uses this certificate from now on. Existing connections continue. */
+  /** Presents this server certificate from now on. Existing connections continue. */
   show(cert: string, key: string): void {
     const isSame = this.#shown?.cert === cert && this.#shown.key === key;
     this.#shown = { cert, key };
@@ -76,10 +85,10 @@ export class ClientCertificateListener {
   }
 
   /**
-   * Accepts certificates of these CAs from now on, and ends existing connections, which the previous CAs let in. If the port could not
-   * be opened, a later call tries again.
+   * Accepts certificates of these CAs from now on, and closes the existing connections, which the previous
+   * CAs admitted. If the port could not be opened, a later call tries again.
    *
-   * @param authorities PEM. Null: none, so the port is closed.
+   * @param authorities the CAs in PEM. With null no CA is trusted, and the port is closed.
    */
   trust(authorities: string | null): void {
     const isDue = this.#problem !== null && this.#options.clock.nowMs() - this.#triedAtMs >= RETRY_MS;
@@ -97,7 +106,10 @@ export class ClientCertificateListener {
     rmSync(this.#options.directory, { recursive: true, force: true });
   }
 
-  /** A listener keeps its certificates. Closing it frees the port at once. */
+  /**
+   * Replaces the listener, because the certificates of an open listener cannot be changed. Closing it frees
+   * the port at once.
+   */
   #reopen(): void {
     const { listen, directory, log } = this.#options;
     const port = this.port ?? listen.port;
@@ -155,12 +167,12 @@ export class ClientCertificateListener {
       this.#connections.delete(connection),
     );
     this.#connections.add(connection);
-    // A killed process may have left one.
+    // A killed process may have left a socket file of this name.
     rmSync(path, { force: true });
     try {
       await connection.open(path, (at) => serveBehind(this.#options.api, at, { address, shown }));
     } catch (error) {
-      // If the client is gone already, this is no error.
+      // If the client has disconnected already, the failure is no error.
       if (connection.isEnded) return;
       connection.end();
       this.#options.log.error("api.certificate-passage-failed", { error: String(error) });
@@ -179,11 +191,14 @@ export class ClientCertificateListener {
   }
 }
 
-/** OpenSSL's message: no trusted CA has signed the certificate. */
+/** OpenSSL's error messages for a certificate that no trusted CA has signed. */
 const OTHER_AUTHORITY = /unable to|self.signed|signature failure/i;
 const NAME_CHARACTERS_MAX = 200;
 
-/** For administrators. The contents of a certificate from an unknown CA are only claims. */
+/**
+ * Explains to administrators why a certificate was refused. The names in a certificate from an unknown CA are
+ * only claims.
+ */
 function whyNotBelieved(reason: string, der: Uint8Array): string {
   const why = OTHER_AUTHORITY.test(reason) ? "no trusted authority has signed the certificate" : reason;
   try {
@@ -204,16 +219,18 @@ function whyNot(error: unknown): string {
 
 type Inner = Bun.Socket<undefined>;
 
-/** A client's connection, without TLS from here to its own server. */
+/** One client's TLS connection, whose decrypted data is relayed to the HTTP server for that client. */
 class ProxiedConnection {
   readonly #outer: SecureSocket;
   readonly #onEnded: () => void;
   readonly #firstAnswer: ReturnType<typeof setTimeout>;
   #inner: Inner | null = null;
   #endServer: ReturnType<typeof serveBehind> | null = null;
-  /** Unread data of the client. */
+  /** The client's data that has not been written to the server yet. */
   #waiting: Uint8Array[] = [];
-  /** The server has sent everything. The rest is still delivered. */
+  /**
+   * True once the server has closed its side. Data that is still buffered is delivered to the client first.
+   */
   #isLast = false;
   #isEnded = false;
 
@@ -249,7 +266,8 @@ class ProxiedConnection {
       });
       this.#inner = inner;
     } finally {
-      // Closing the listener would end the connection after its first answer. Without its name nobody can find it.
+      // Stopping the server's listener would close the connection after its first answer. So only the socket
+      // file is removed, and without the file nobody else can connect.
       rmSync(path, { force: true });
     }
     if (this.#isEnded) this.#inner.end();
@@ -290,7 +308,7 @@ class ProxiedConnection {
   #outward(chunk: Uint8Array): void {
     if (this.#isEnded) return;
     clearTimeout(this.#firstAnswer);
-    // If the client reads slowly, the server's data waits.
+    // If the client reads slowly, reading from the server is paused.
     if (!this.#outer.write(chunk)) this.#inner?.pause();
   }
 

@@ -1,28 +1,33 @@
-/** The owner's certificate for the API. Its files are read again when they change. */
+/**
+ * Reads a custom certificate, which the user supplies in files that `guacamole.toml` names. The API's files
+ * are read again at each check, so that a change is noticed.
+ */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import type { CertificateFiles } from "../../config/custom-tls-config.ts";
 
-/** A certificate and a key that fit. */
+/** A certificate chain, and the private key that belongs to it. */
 export interface OwnCertificate {
   readonly cert: string;
   readonly key: string;
   readonly endsAtMs: number;
 }
 
-/** The result of a look at the files. */
+/** The result of reading the files again. */
 export type CertificateReload =
   | { readonly kind: "unchanged" }
   | { readonly kind: "changed"; readonly certificate: OwnCertificate }
-  /** The files have changed or cannot be read, and their contents are unusable. */
+  /**
+   * The files cannot be read or their contents are unusable, for another reason than at the previous check.
+   */
   | { readonly kind: "unusable"; readonly why: string };
 
 export class OwnCertificateFiles {
   readonly #files: CertificateFiles;
   #present: OwnCertificate;
-  /** What is wrong with the present files. The previous certificate stays in use. */
+  /** Why the present files are unusable, or null. The previous certificate stays in use meanwhile. */
   #problem: string | null = null;
 
   private constructor(files: CertificateFiles, present: OwnCertificate) {
@@ -30,7 +35,10 @@ export class OwnCertificateFiles {
     this.#present = present;
   }
 
-  /** @returns why the files are unusable, for people, with the keys of the configuration. */
+  /**
+   * Reads the files for the first time. An error says why they are unusable, and names the configuration
+   * keys.
+   */
   static read(files: CertificateFiles): Result<OwnCertificateFiles, string> {
     const read = readPair(files);
     return read.ok ? ok(new OwnCertificateFiles(files, read.value)) : read;
@@ -44,7 +52,7 @@ export class OwnCertificateFiles {
     return this.#problem;
   }
 
-  /** Each change is reported once, also an invalid one. */
+  /** Reads the files again. Each change is reported once, even a change to unusable contents. */
   look(): CertificateReload {
     const read = readPair(this.#files);
     if (!read.ok) {
@@ -62,7 +70,10 @@ export class OwnCertificateFiles {
 
 const API_KEYS = "[api] certificate-file and key-file in guacamole.toml";
 
-/** @param keys where the configuration names the files, for errors. */
+/**
+ * Reads a certificate chain and its private key.
+ * @param keys the configuration keys that name the files, for error messages.
+ */
 export function readPair(
   { certificateFile, keyFile }: CertificateFiles,
   keys = API_KEYS,
@@ -79,7 +90,7 @@ export function readPair(
       `${keyFile} has no private key in PEM, one of an unusable kind, or one with a passphrase (${keys})`,
     );
   }
-  // Some CAs put the intermediate certificates first, but clients need them after the server's own.
+  // Some CAs put the intermediate certificates first, but clients need the server's certificate first.
   const own = chain.value.find(({ certificate }) => certificate.checkPrivateKey(privateKey));
   if (own === undefined)
     return err(`the key in ${keyFile} does not belong to the certificate in ${certificateFile} (${keys})`);

@@ -1,4 +1,7 @@
-/** Tells Helm's hook what has become of the chart's spec, while the cluster has no data. */
+/**
+ * Reports to Helm's hook whether the chart's spec was accepted or refused, during bootstrap, while the
+ * cluster has no data.
+ */
 import { noteVerdict } from "../../agent/kubernetes/wanted-secret.ts";
 import type { Result } from "../../base/result.ts";
 import type { SitePlan } from "../../bootstrap/founder-options.ts";
@@ -7,7 +10,11 @@ import { kubernetesApi } from "./kubernetes-api.ts";
 
 type ReadPlan = Result<SitePlan | null, string>;
 
-/** Only if the Secret still has the spec of that plan. The founder repeats it, and tells by itself of a Secret that cannot be read. */
+/**
+ * Records the verdict on the chart's Secret, but only if the Secret still contains the spec that was judged.
+ * A Secret that cannot be read is ignored: the `Founder` repeats the verdict, and reports an unreadable
+ * Secret itself.
+ */
 export async function noteFirstVerdict(
   { config: { founding, kubernetes }, clock, log }: MemberProcessOptions,
   cluster: string,

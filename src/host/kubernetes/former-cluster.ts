@@ -1,11 +1,17 @@
-/** Empty pods form no cluster behind a Service that has had one: its data may be in a pod that starts later. */
+/**
+ * Keeps empty pods from forming a new cluster behind a Service that has belonged to an earlier cluster,
+ * because that cluster's data may be in a pod that starts later.
+ */
 
 import { forgetCommand, readSlice } from "../../agent/kubernetes/slice-object.ts";
 import type { Hold } from "../../bootstrap/founder-options.ts";
 import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 
-/** Null: the primary's Service has had no cluster. It also protects one that has no backups. */
+/**
+ * Returns the reason not to form a cluster, or null if the primary's Service has never belonged to one.
+ * Unlike the check of the backup storage, this also protects a cluster that has no backups.
+ */
 export async function holdForService(config: KubernetesConfig): Promise<Hold | null> {
   const { primaryService } = config;
   if (primaryService === null) return null;

@@ -1,4 +1,7 @@
-/** The program of the chart's hooks (`templates/hooks.yaml`). It changes nothing. Helm fails only if it ends with the exit code of a refusal. */
+/**
+ * Implements `guacamole helm-hook`, which the chart's hooks run (`templates/hooks.yaml`). It only reads. Helm
+ * fails only if this program exits with the exit code of a refusal.
+ */
 import { readFile } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -11,7 +14,7 @@ import { whyMalformed } from "../members/read-plan.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import { ReleaseReader } from "./release-reader.ts";
 
-/** The spec of the revision that is to come. */
+/** The path at which the hook's pod mounts the spec of the revision that Helm is about to install. */
 const NEXT_SPEC = "/etc/guacamole/next/spec.yaml";
 const LOOK_MS = 1_000;
 
@@ -23,11 +26,14 @@ interface Hook {
   readonly say: (line: string) => void;
 }
 
-/** Each returns its refusal. Null: there is none. */
+/**
+ * The checks, by the name of the hook. Each returns the text of its refusal, or null to let Helm continue.
+ */
 const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> = {
   async check(hook) {
     const refusal = (await whyNotSpec(hook)) ?? whyNotRollout(hook, await readRollout(hook));
-    // With --wait, Helm runs no later hook and prints no notes until the pods are ready.
+    // The hint is printed now because, with --wait, Helm runs no later hook and prints no notes until the
+    // pods are ready.
     if (refusal === null) hook.say(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
     return (
       refusal &&
@@ -37,7 +43,10 @@ const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> 
   async rollback(hook) {
     return ofRollback(hook, whyNotRollout(hook, await readRollout(hook)));
   },
-  /** Stopping all pods mends nothing, so silence does not let it pass. */
+  /**
+   * This hook also refuses if Kubernetes does not answer, because a rollback that stops all pods repairs
+   * nothing.
+   */
   async "rollback-to-recover"(hook) {
     if ((await readRollout(hook))?.replicas === 0) return null;
     const why = `That revision has the value 'recover', which stops all pods. 'helm -n ${hook.namespace} history ${hook.name}' lists the others.`;
@@ -46,7 +55,7 @@ const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> 
   spec: awaitSpec,
 };
 
-/** @returns the exit code. */
+/** Runs the hook that the first argument names. @returns the exit code. */
 export async function runHelmHook(
   [moment = "", namespace = "", name = "", members = "", templateHash = ""]: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
@@ -62,12 +71,15 @@ export async function runHelmHook(
   const reader = new ReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
   const refusal = await run({ name, namespace, reader, clock, say });
   if (refusal === null) return EXIT.ok;
-  // Helm 4 prints all lines as one quoted text.
+  // Helm 4 prints all lines as one quoted string, so the message says how to read them again.
   say(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${moment}' shows this again.`);
   return EXIT.refused;
 }
 
-/** Only its form: all else may depend on the pods that are to come. A spec that stays as it is does not hold up another change. */
+/**
+ * Returns why the next revision's spec is refused, or null. Only its form is checked, because everything else
+ * may depend on the new pods. An unchanged spec is not checked, so that it cannot block another change.
+ */
 async function whyNotSpec({ name, reader, say }: Hook): Promise<string | null> {
   const text = await unlessMissing(readFile(NEXT_SPEC, "utf8"));
   if (text === null) return null;
@@ -104,6 +116,7 @@ If this change is what repairs them, apply it to them first:
   ${strategy("RollingUpdate")}`;
 }
 
+/** Appends to a refusal the advice that applies to a rollback. */
 function ofRollback({ name, namespace }: Hook, refusal: string | null): string | null {
   if (refusal === null) return null;
   return `${refusal}
@@ -116,6 +129,10 @@ function statusCommand({ name, namespace }: Hook): string {
   return `'kubectl -n ${namespace} exec ${name}-0 -c postgres -- guacamole status'`;
 }
 
+/**
+ * Waits until the members have applied, accepted or refused the chart's spec, or until the wait times out.
+ * Returns the text of a refusal, or null.
+ */
 async function awaitSpec(hook: Hook): Promise<string | null> {
   const { reader, clock, say } = hook;
   const status = statusCommand(hook);

@@ -1,6 +1,7 @@
 /**
- * A member stays in its namespace. On a copy of its volume in another one it would reach the original members, and while its original
- * restarts it would take that one's place.
+ * Keeps a member from starting outside its original Kubernetes namespace. A member started on a copy of its
+ * volume in another namespace would connect to the original cluster, and would replace the original member
+ * while that one restarts.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,9 +12,10 @@ import { CannotStart } from "../member-options.ts";
 import { ACCOUNT_DIR } from "./kubernetes-api.ts";
 
 /**
- * Notes the pod's namespace at a member's first start, and again after a recovery: its cluster is another one then.
+ * Checks that the pod runs in the namespace that is recorded on the volume. The namespace is recorded at a
+ * member's first start, and again after a recovery, because that creates a different cluster.
  *
- * @throws {CannotStart} in another namespace.
+ * @throws {CannotStart} if the pod runs in another namespace, or its service account is not mounted.
  */
 export function requireHomeNamespace(dataDir: string, memberId: MemberId, recoveryEpoch: number): void {
   const [file, member] = [join(dataDir, "namespace"), `${memberId}/${recoveryEpoch}`];

@@ -1,4 +1,7 @@
-/** Reads and replaces single objects in Kubernetes, as the pod's service account. */
+/**
+ * A minimal client of the Kubernetes API, which reads and replaces single objects as the pod's service
+ * account.
+ */
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,9 +20,11 @@ const COLLECTIONS = {
   StatefulSet: (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/statefulsets`,
 };
 
-/** A change of the primary waits behind a request that hangs. */
+/**
+ * The deadline is short because a request that hangs delays the Service's update after a change of primary.
+ */
 const DEADLINE_MS = 3_000;
-/** A Secret holds up to a mebibyte, in base64. */
+/** The limit on a response's size. A Secret holds up to one mebibyte, which is sent in base64. */
 const BYTES_MAX = 4 * 1024 * 1024;
 export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 
@@ -31,7 +36,7 @@ export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress
   ): Answered => {
     const unusable = (cause: string) =>
       err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
-    // Kubernetes replaces the token before it expires.
+    // The files are read for each request, because Kubernetes replaces the token before it expires.
     const account = await Promise.all(
       ["token", "ca.crt", "namespace"].map((file) => readFile(join(ACCOUNT_DIR, file), "utf8")),
     ).catch(messageOf);
@@ -60,7 +65,10 @@ export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress
   };
 }
 
-/** Only the message: anything else may be the contents of a Secret. */
+/**
+ * Extracts only the `message` of an error response, because the rest of a response may be the contents of a
+ * Secret.
+ */
 function messageIn(text: string): string {
   return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
 }

@@ -1,4 +1,4 @@
-/** Reads the objects of a release, for Helm's hooks. */
+/** Reads the Kubernetes objects of a Helm release, for the chart's hooks. */
 import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
 import { readSlice } from "../../agent/kubernetes/slice-object.ts";
 import {
@@ -14,7 +14,7 @@ import type { PodView, RolloutView } from "../../decision/kubernetes/decide-roll
 import type { SpecLook } from "../../decision/kubernetes/decide-spec-wait.ts";
 import { http } from "../../system/http.ts";
 
-/** The fields that are read. */
+/** The fields of a Pod that the hooks read. */
 interface Pod {
   readonly metadata: { readonly uid: string; readonly deletionTimestamp?: string };
   readonly spec: {
@@ -38,18 +38,18 @@ interface StatefulSet {
 
 const PROBE_MS = 3_000;
 
-/** Each read throws an `Error` if Kubernetes does not answer it. */
+/** Each method throws an `Error` if Kubernetes does not answer, or answers with an error other than 404. */
 export class ReleaseReader {
   readonly #api: KubernetesApi;
   readonly #wanted: WantedPods;
   readonly #templateHash: string;
 
-  /** @param templateHash as the pods of this revision have it in a variable. */
+  /** @param templateHash the value of `POD_TEMPLATE_HASH` in the pods of this revision. */
   constructor(api: KubernetesApi, wanted: WantedPods, templateHash: string) {
     [this.#api, this.#wanted, this.#templateHash] = [api, wanted, templateHash];
   }
 
-  /** Null: there is no StatefulSet yet. */
+  /** Returns the state of the StatefulSet and its pods, or null if there is no StatefulSet yet. */
   async rollout(): Promise<RolloutView | null> {
     const set = await this.#get<StatefulSet>("StatefulSet", this.#wanted.prefix);
     if (set === null) return null;
@@ -61,7 +61,7 @@ export class ReleaseReader {
     };
   }
 
-  /** The spec that the members have been given. Null: none. */
+  /** Returns the spec that the members have been given in the chart's Secret, or null if there is none. */
   async specText(): Promise<string | null> {
     const secret = await this.#get("Secret", `${this.#wanted.prefix}-wanted`);
     return secret && textIn(secret, "spec.yaml");
@@ -72,7 +72,7 @@ export class ReleaseReader {
     const slice = await this.#get("EndpointSlice", `${prefix}-primary`);
     const secret = await this.#get("Secret", `${prefix}-wanted`);
     const noted = secret?.metadata.annotations ?? {};
-    // After a recovery the slice still names the former cluster.
+    // Both ids are tried, because after a recovery the EndpointSlice still names the former cluster.
     const clusterIds = [
       noted[APPLIED_TO_ANNOTATION] ?? [],
       (slice && readSlice(slice).stamp?.clusterId) ?? [],
@@ -116,7 +116,10 @@ function memberIn({ spec }: Pod) {
   return spec.initContainers?.find(({ name }) => name === "member");
 }
 
-/** A pod that is not ready only for its pooler still votes, and acknowledges commits. */
+/**
+ * Checks whether the pod's member is up. A pod that is unready only because of its pooler still votes and
+ * acknowledges commits, so the readiness probe is repeated with the pooler ignored.
+ */
 async function isUp(pod: Pod): Promise<boolean> {
   const { podIP: host, conditions = [] } = pod.status;
   if (pod.metadata.deletionTimestamp !== undefined) return false;

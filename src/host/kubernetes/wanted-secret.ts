@@ -1,11 +1,14 @@
-/** The Secret in which the chart says what it wants of the cluster. */
+/** Reads the chart's Secret, which holds the desired state of the cluster. */
 import { wantedPodsIn } from "../../agent/kubernetes/wanted-secret.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { WantedPods } from "../../cluster/kubernetes/pod.ts";
 import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 
-/** As Kubernetes has it now: a pod that ends cannot wait for the leader's next look. */
+/**
+ * Reads the desired number of pods directly from Kubernetes, because a terminating pod cannot wait for the
+ * leader's next check.
+ */
 export async function readWantedPods(
   config: KubernetesConfig | null,
 ): Promise<Result<WantedPods | null, string>> {

@@ -1,4 +1,7 @@
-/** The addresses that host names last had, for a member that starts while DNS fails. The file is not synced: without it names are looked up. */
+/**
+ * Caches the addresses to which host names last resolved, for a member that starts while DNS is down. The
+ * file is not fsynced: if it is lost, the names are simply looked up again.
+ */
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";

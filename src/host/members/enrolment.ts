@@ -1,8 +1,10 @@
 /**
- * How a host becomes a member, once: `form` or `join` makes a membership, it is stored, and the control plane starts.
+ * Turns a host into a member, which happens once: `form` or `join` creates a membership, the membership is
+ * stored, and the control plane starts.
  *
- * The membership cannot be made twice: the join token is used, or the cluster's keys are on disk. So after a failure it is kept, and
- * the same command continues with it and gets the answer that the first one would have got.
+ * A membership cannot be created twice, because the join token is used up, or the cluster's keys are already
+ * on disk. So after a failure the membership stays in memory. Repeating the same command continues with it,
+ * and returns the answer that the first attempt would have returned.
  */
 import type { Refusal } from "../../api/http/ports.ts";
 import type { Log } from "../../base/log.ts";
@@ -11,26 +13,41 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { type Membership, refusal } from "./membership.ts";
 
 export interface EnrolmentOptions {
-  /** The control plane runs, or starts from a membership that an earlier process stored. */
+  /**
+   * Returns true if the control plane is running, or is starting from a membership that an earlier process
+   * stored.
+   */
   readonly isMember: () => boolean;
-  /** Something on this host that would keep the control plane from starting. Null: nothing is known. */
+  /**
+   * Returns a problem on this host that would prevent the control plane from starting, or null if none is
+   * known.
+   */
   readonly obstacle: () => Refusal | null;
-  /** @throws after it has closed everything that it opened. */
+  /** Starts the control plane. @throws if that fails, after closing everything that it has opened. */
   readonly start: (membership: Membership<unknown>) => Promise<void>;
-  /** For messages: the system names no file when a read or a write fails. */
+  /**
+   * The member's directory. Error messages name it, because the operating system names no file when a read or
+   * a write fails.
+   */
   readonly dataDirectory: string;
   readonly log: Log;
 }
 
-/** One run of `form` or `join`. */
+/** One invocation of `form` or `join`. */
 export interface Application<Told> {
-  /** For people: `guacamole form --name orders`. */
+  /** The command as it is shown in messages, such as `guacamole form --name orders`. */
   readonly command: string;
-  /** Equal only for requests that ask for the same. It may contain a secret. */
+  /**
+   * Identifies the request: two keys are equal only if the requests ask for the same thing. The key may
+   * contain a secret.
+   */
   readonly key: string;
-  /** The way out if this process ends before the command is finished, as the end of a sentence. */
+  /**
+   * The remedy if this process exits before the command has finished. It completes the sentence "If guacamole
+   * is restarted first and …".
+   */
   readonly afterRestart: string;
-  /** Writes nothing on this host. */
+  /** Creates the membership, without writing anything on this host. */
   readonly makeMembership: () => Promise<Result<Membership<Told>, Refusal>>;
 }
 
@@ -49,12 +66,12 @@ export class Enrolment {
     this.#options = options;
   }
 
-  /** A command runs, or has failed halfway. */
+  /** Whether a command is running, or has failed halfway. */
   get isBegun(): boolean {
     return this.#isRunning || this.#unfinished !== null;
   }
 
-  /** Why the last command stopped halfway. Null: none did, or it runs again. */
+  /** The reason why the last command failed halfway. Null if none has, or if the command is running again. */
   get failure(): Refusal | null {
     return this.#isRunning ? null : (this.#unfinished?.failure ?? null);
   }
@@ -69,7 +86,7 @@ export class Enrolment {
         if (!made.ok) return made;
         this.#unfinished = { key: application.key, membership: made.value, failure: null };
       }
-      // The same key is the same command, with the same kind of answer.
+      // The cast is safe, because the same key means the same command, with the same type of answer.
       return (await this.#finish(this.#unfinished, application)) as Result<Told, Refusal>;
     } finally {
       this.#isRunning = false;
@@ -106,7 +123,7 @@ export class Enrolment {
       return ok(membership.told);
     } catch (error) {
       const message = `'${command}' is not finished, because ${step}: ${messageOf(error)}.`;
-      // A founder repeats the command twice a second.
+      // Only a new error is logged, because an automatic bootstrap repeats the command twice a second.
       if (message !== unfinished.failure?.message)
         log.error("member.start-failed", { message, stack: (error instanceof Error && error.stack) || null });
       const hint = `Remove the cause, and run the same command again: it continues where it stopped. If guacamole is restarted first and ${afterRestart}.`;

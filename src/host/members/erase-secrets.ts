@@ -1,6 +1,9 @@
 /**
- * A member that a living one has just told of its removal erases the cluster's secrets. That one has a newer state, so this is not the
- * last copy. A later start erases nothing: by then the cluster may be gone.
+ * Erases the cluster's secrets from a host whose member was removed.
+ *
+ * That happens only right after a running member has notified this one of its removal. The notifying member
+ * has a newer state, so this host does not have the last copy of the secrets. A later start erases nothing,
+ * because by then the cluster may be gone.
  */
 import { closeSync, fsyncSync, lstatSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -14,7 +17,11 @@ import { ask } from "../../supervisor/socket/ask.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 
-/** Never rejects. PostgreSQL's data stays. @param farewell null: nobody can be told. @returns whether all are erased. */
+/**
+ * Erases the secrets in the member's and the supervisor's files. PostgreSQL's data stays. Never rejects.
+ * @param farewell identifies the members to notify afterwards, and is null if none can be notified.
+ * @returns whether all secrets were erased.
+ */
 export async function eraseSecrets(
   options: MemberProcessOptions,
   farewell: Omit<Farewell, "credentials"> | null,
@@ -23,7 +30,7 @@ export async function eraseSecrets(
   const { config, log } = options;
   try {
     const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(config.dataDir);
-    // First, since the CA's key matters most, and a supervisor may hang.
+    // The member's files are erased first, because the CA's key matters most, and the supervisor may hang.
     eraseOwnFiles(config.dataDir);
     if (config.postgres !== null) await eraseSupervisorsFiles(options, ca, fromFiles);
     log.info("member.erased", {});
@@ -35,12 +42,16 @@ export async function eraseSecrets(
   }
 }
 
-/** The note of the removal and the marker stay, so that each start says why it takes no part. */
+/**
+ * Deletes the member's database, snapshots and keys. The record of the removal and the marker file stay, so
+ * that each later start can report why the member does not take part.
+ */
 function eraseOwnFiles(dataDir: string): void {
   const { database } = storePaths(dataDir);
   const key = storeKeyPathOf(database);
   const stat = lstatSync(key, { throwIfNoEntry: false });
-  // The secrets in the database are encrypted with it. A key that is kept elsewhere, or has a second name, is somebody else's.
+  // The secrets in the database are encrypted with this key. A key file that is a symbolic link, or has a
+  // second hard link, belongs to somebody else and is not overwritten.
   if (stat?.isFile() === true && stat.nlink === 1) overwrite(key, stat.size);
   if (stat?.isFile() === true) rmSync(key);
   const ofDatabase = readdirSync(dataDir).filter((name) => name.startsWith(basename(database)));
@@ -55,7 +66,10 @@ function overwrite(path: string, bytes: number): void {
   writeFileSync(path, Buffer.alloc(bytes), { flag: "r+", flush: true });
 }
 
-/** PostgreSQL gets a certificate that nobody trusts, so that `guacamole release` still leaves a server that starts. */
+/**
+ * Has the supervisor erase its secrets. PostgreSQL gets a self-signed certificate that nobody trusts, so that
+ * `guacamole release` still leaves a server that can start.
+ */
 async function eraseSupervisorsFiles(
   { config, clock }: MemberProcessOptions,
   caPem: string,

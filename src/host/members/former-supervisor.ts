@@ -1,6 +1,9 @@
 /**
- * The keys of the host's file by which a member finds its supervisor. With other values it would lose its server, and begin another
- * beside it. So the member notes them, and takes new ones only while that server is stopped.
+ * Handles changes to the keys of the host's configuration file by which a member finds its supervisor:
+ * `[postgres] data-dir`, `[supervisor] socket` and `[tags] witness`.
+ *
+ * With new values the member would lose track of its running server, and start a second one beside it. So the
+ * member records the values in `supervisor.json`, and accepts new ones only while that server is stopped.
  */
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -16,8 +19,12 @@ import { signalProcess } from "../../system/own-processes.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
 import { endPoolerOf } from "../pooler/stop-pooler.ts";
 
+/** The contents of `supervisor.json`. */
 interface Noted {
-  /** The member's own directory. In a copy of it elsewhere, the note is about another member's server. */
+  /**
+   * The member's own directory. If the directory was copied elsewhere, the record in the copy describes
+   * another member's server.
+   */
   readonly of: string;
   readonly dataDir: string;
   readonly socket: string;
@@ -28,7 +35,10 @@ const POLL_MS = 50;
 
 const fileOf = ({ dataDir }: MemberConfig) => join(dataDir, "supervisor.json");
 
-/** Null: the file says what was noted, or nothing was. */
+/**
+ * Returns the recorded values if the configuration differs from them. `setBack` is the former setting, as it
+ * would be written in the file. Null if nothing has changed, or nothing was recorded.
+ */
 function changeOf(config: MemberConfig): (Omit<Noted, "of"> & { readonly setBack: string }) | null {
   const read = readJson(fileOf(config));
   const { of, dataDir, socket } = ((read.ok ? read.value : null) ?? {}) as Partial<Noted>;
@@ -41,14 +51,21 @@ function changeOf(config: MemberConfig): (Omit<Noted, "of"> & { readonly setBack
     : { dataDir, socket, setBack: `[supervisor] socket = "${socket}"` };
 }
 
-/** Why the file cannot be followed. Null: it can. */
+/**
+ * Returns why the changed configuration cannot take effect: PostgreSQL is still running with the recorded
+ * values. Null if it can take effect.
+ */
 export function whyServerIsLost(config: MemberConfig): string | null {
   const change = changeOf(config);
   if (change === null || findServer(change.dataDir) === null) return null;
   return `${change.setBack} stays in effect, because PostgreSQL is still running with it: to make the change, run 'guacamole maintenance on ${config.name}', and restart guacamole`;
 }
 
-/** The configuration with which the member keeps its running server. A refusal to start would stop a primary under a lease. */
+/**
+ * Returns the configuration to run with: `config`, with the recorded values put back if PostgreSQL is still
+ * running with them. The member does not refuse to start instead, because that would stop a primary that
+ * depends on a lease.
+ */
 export function keepingServer(
   config: MemberConfig,
   load: (overrides: Environment) => Result<MemberConfig, readonly string[]>,
@@ -63,10 +80,14 @@ export function keepingServer(
   return kept.ok ? ok({ ...kept.value, notInForce }) : err([notInForce, ...kept.error]);
 }
 
-/** Ends the supervisor and the pooler of the former values: they keep the host's ports. @throws {CannotStart} if they go on. */
+/**
+ * Stops the supervisor and the pooler that run with the former values, because they occupy the host's ports.
+ * Then records the current values.
+ * @throws {CannotStart} if either keeps running.
+ */
 export async function leaveFormerSupervisor({ config, clock, log }: MemberProcessOptions): Promise<void> {
   const change = changeOf(config);
-  // Its files may have moved with the data.
+  // The new data directory is checked too, because the supervisor's files may have been moved with the data.
   for (const dataDir of change === null
     ? []
     : new Set([change.dataDir, config.postgres?.dataDir ?? change.dataDir])) {
@@ -95,7 +116,7 @@ export async function leaveFormerSupervisor({ config, clock, log }: MemberProces
   try {
     writeDurably(fileOf(config), `${JSON.stringify(noted)}\n`);
   } catch (error) {
-    // A full disk must not keep a member from starting.
+    // A full disk must not prevent a member from starting.
     log.warn("member.supervisor-not-noted", { problem: messageOf(error) });
   }
 }

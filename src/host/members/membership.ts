@@ -1,4 +1,4 @@
-/** How a member forms or joins a cluster, and how it admits others. */
+/** Forms a cluster, joins one, and admits other members to it. */
 import { formatToken, hashSecret, parseJoinToken } from "../../api/http/credential.ts";
 import type {
   Admission,
@@ -35,15 +35,20 @@ import type { ServerPlaces } from "./server-place.ts";
 
 const ADMIT_DEADLINE_MS = 10_000;
 
-/** What the control plane starts with, and the answer to the caller. */
+/**
+ * The result of forming or joining a cluster: what the control plane needs in order to start, and the answer
+ * for the caller.
+ */
 export interface Membership<Told> {
   readonly memberId: MemberId;
-  /** Entries before this index are only replayed. */
+  /**
+   * The member only replays the Raft log up to this index, and answers no requests from that outdated state.
+   */
   readonly readyFromIndex: LogIndex;
-  /** How often the group was recovered from one survivor. */
+  /** How many times the Raft group has been recovered from a single survivor. */
   readonly recoveryEpoch: number;
   readonly told: Told;
-  /** Writes it to this host's disk. It can be called again after it has thrown. */
+  /** Writes the membership to this host's disk. It may be called again after it has thrown. */
   store(): void;
 }
 
@@ -131,7 +136,7 @@ export async function joinCluster(
   return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told, store });
 }
 
-/** Does nothing if it has succeeded before. */
+/** Writes the member's TLS files and creates its store. Does nothing if an earlier call has succeeded. */
 export function storeOnce(
   { dataDir }: MemberConfig,
   memberId: MemberId,
@@ -141,13 +146,17 @@ export function storeOnce(
   const { database } = storePaths(dataDir);
   const stored = loadIdentity(database);
   if (stored?.memberId === memberId) return;
-  // Another member's keys stay, and its store refuses. The revocations come with the cluster state, before PostgreSQL gets any
+  // If the store belongs to another member, that member's keys are not overwritten, and `beginStore` refuses.
+  // No revocation list is written, because it arrives with the cluster state before PostgreSQL gets any
   // certificate.
   if (stored === null) writeMemberTls(dataDir, { ...tls, revocationsPem: null });
   beginStore(database);
 }
 
-/** Any member can admit another, because the CA's key and the join tokens are in the cluster state. */
+/**
+ * Admits a joining host: signs its certificate, and adds it to the cluster state. Any member can do that,
+ * because the CA's key and the join tokens are in the cluster state.
+ */
 export async function admitMember(
   consensus: Consensus,
   clock: Clock,
@@ -189,7 +198,8 @@ export async function admitMember(
     clusterName,
     memberId,
     caPem: authority.certificatePem,
-    // The CAs at the time of the admission. While the CA is being replaced, members have certificates of both.
+    // These are all CAs that are trusted at the time of the admission. While the CA is being replaced,
+    // members have certificates from both the old and the new one.
     trustedPem: trustedAuthorities(consensus.state)
       .map(({ certificatePem }) => certificatePem)
       .join(""),
@@ -202,7 +212,7 @@ export async function admitMember(
   });
 }
 
-/** The addresses in this host's file. */
+/** Returns the advertised addresses from this host's configuration file. */
 function addressesOf({ api, peer, postgres }: MemberConfig): MemberAddresses {
   return {
     apiAddress: api.advertise,
@@ -212,7 +222,12 @@ function addressesOf({ api, peer, postgres }: MemberConfig): MemberAddresses {
   };
 }
 
-/** The addresses that the cluster is to have. A guessed host must not replace the one by which the others find the member. */
+/**
+ * Returns the addresses that the cluster state should have for this member. Where the configuration file
+ * names no host, only the port is updated: a guessed host must not replace the one at which the others reach
+ * the member.
+ * @param known are the addresses that the cluster state has now.
+ */
 export function namedAddressesOf(
   { api, peer, postgres }: MemberConfig,
   known: MemberAddresses,
@@ -228,7 +243,7 @@ export function namedAddressesOf(
   };
 }
 
-/** This host, as its file describes it. */
+/** Returns this host as a member, as its configuration file describes it. */
 export function asMember(config: MemberConfig, id: MemberId): Member {
   return {
     id,
@@ -240,7 +255,7 @@ export function asMember(config: MemberConfig, id: MemberId): Member {
   };
 }
 
-/** All names and addresses of this member, for its certificate. */
+/** Returns all host names and IP addresses of this member, for its certificate. */
 export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[] {
   const addresses = [api.advertise, peer.advertise, ...(postgres === null ? [] : [postgres.advertise])];
   return [
@@ -251,7 +266,7 @@ export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[
   ];
 }
 
-/** The API's answer to a request that was not carried out. */
+/** Builds the API's answer to a request that was not carried out. */
 export function refusal(
   status: Refusal["status"],
   code: Refusal["code"],

@@ -2,9 +2,10 @@ import type { HostPort } from "../../config/host-port.ts";
 import { tryPort } from "../try-port.ts";
 
 /**
- * Whether the peer port is free, checked before anything is written that makes this host a member.
+ * Checks that this member can listen on its peer port. It is called before anything is written that makes
+ * this host a member.
  *
- * @returns why it is not, for people, or null.
+ * @returns a sentence on why it cannot, or null if it can.
  */
 export function peerPortProblem({ host, port }: HostPort): string | null {
   const refused = tryPort({ host, port });

@@ -1,4 +1,7 @@
-/** Reads what the spec file says of a cluster: `[cluster] spec-file`, or the value `spec` of the Helm chart. */
+/**
+ * Reads the bootstrap plan of a cluster from its spec file, which is `[cluster] spec-file`, or the value
+ * `spec` of the Helm chart.
+ */
 
 import { dirname } from "node:path";
 import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
@@ -17,13 +20,19 @@ import type { MemberConfig } from "../../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
 const CHART_SPEC = "the chart's spec";
-/** Where the chart mounts the Secret of its value `specSecret`. */
+/** The directory in which the Helm chart mounts the Secret that its value `specSecret` names. */
 export const CHART_SECRETS = "/etc/guacamole/secrets";
 
-/** A large file takes seconds to parse, and a member needs it again and again. So the last one is kept, or else its refusal. */
+/**
+ * The cached result of parsing the last spec file, which may be an error. A large file takes seconds to
+ * parse, and a member needs it repeatedly.
+ */
 let parsed: { readonly text: string; readonly name: string; readonly file: Promise<SpecFile> } | null = null;
 
-/** Null: this host has no spec file. The error has the line and the way out, and no full stop. */
+/**
+ * Reads this cluster's plan from the spec file. The value is null if this host has no spec file. An error
+ * gives the line and the remedy, and has no final full stop.
+ */
 export async function readPlan(
   { founding, kubernetes }: Pick<MemberConfig, "founding" | "kubernetes">,
   cluster: string,
@@ -43,7 +52,7 @@ export async function readPlan(
   return planInSecret(found.value, cluster, secret, part);
 }
 
-/** As `readPlan`, of the chart's Secret. */
+/** Does the same as `readPlan` for the Secret in which the Helm chart stores its spec. */
 export async function planInSecret(
   wanted: KubernetesObject,
   cluster: string,
@@ -56,12 +65,15 @@ export async function planInSecret(
     : orWhy(async () => planOf(await fileOf(text, CHART_SPEC, CHART_SECRETS, part), cluster, secret));
 }
 
-/** The chart's spec for a cluster that has data. */
+/** Reads the Helm chart's spec for a cluster that is already initialized. */
 export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
   return orWhy(async () => specOfSite(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), SPEC_FORM, cluster));
 }
 
-/** What is wrong with the form of the chart's spec. The files that it names are not read. Null: nothing. */
+/**
+ * Returns what is wrong with the structure of the Helm chart's spec, or null if nothing is. The files that
+ * the spec refers to are not read.
+ */
 export async function whyMalformed(text: string, cluster: string): Promise<string | null> {
   const read = await orWhy(async () =>
     requireSites(parseSpecFile(text, CHART_SPEC), SPEC_FORM, cluster, true),
@@ -69,7 +81,7 @@ export async function whyMalformed(text: string, cluster: string): Promise<strin
   return read.ok ? null : read.error;
 }
 
-/** @throws {CliError} */
+/** Parses a spec file, or takes it from the cache. @throws {CliError} if it cannot be parsed. */
 async function fileOf(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
   if (parsed?.text !== text || parsed.name !== name)
     parsed = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
@@ -77,6 +89,7 @@ async function fileOf(text: string, name: string, directory: string, part: PlanP
   return part === "all" ? file : { ...file, content: onlyLinks(file.content) };
 }
 
+/** Reduces a spec to its `follow` sections, which describe the links between sites. */
 function onlyLinks(block: unknown): SpecSections {
   const { follow, sites } = isRecord(block) ? block : {};
   return {
@@ -85,6 +98,7 @@ function onlyLinks(block: unknown): SpecSections {
   };
 }
 
+/** Runs `read`, and turns a `CliError` into an error text without a final full stop. */
 async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {
   try {
     return ok(await read());
@@ -95,7 +109,7 @@ async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, s
   }
 }
 
-/** @throws {CliError} */
+/** Extracts the plan for one cluster from a spec file. @throws {CliError} if the spec is not valid. */
 async function planOf(file: SpecFile, cluster: string, clusterSecret: string): Promise<SitePlan> {
   const spec = specOfSite(file, SPEC_FORM, cluster, true);
   const lineOf = (...paths: readonly (readonly string[])[]) =>
@@ -111,7 +125,8 @@ async function planOf(file: SpecFile, cluster: string, clusterSecret: string): P
     );
   };
   const { sections, hasPasswords, initialize, follow } = spec;
-  // A linked site copies these, and the rules may name members that only the other one has.
+  // A linked standby cluster copies `access` and `declared` from the other site, and the access rules may
+  // name members that only that site has.
   const { access: _access, declared: _declared, ...unmirrored } = sections;
   const asked = {
     sections: follow?.kind === "site" ? unmirrored : sections,

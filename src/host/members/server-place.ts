@@ -1,6 +1,9 @@
 /**
- * Where this host's PostgreSQL listens. The host's file says where the next server does; the one that runs stays where it was started.
- * Sessions and the cluster's address follow the running one, so a changed file is only a pending restart.
+ * Tracks where this host's PostgreSQL listens: its address, port and socket directory.
+ *
+ * The host's configuration file determines where the server will listen after its next start, while a running
+ * server stays where it was started. The member's sessions and the address in the cluster state follow the
+ * running server, so a changed file only causes a pending restart.
  */
 import { resolve } from "node:path";
 import type { ServerPlace } from "../../cluster/managed-settings.ts";
@@ -17,19 +20,26 @@ export function placeInFile({ listen, socketDir }: PostgresConfig): ServerPlace 
   return { listenAddresses: listen.host, port: listen.port, socketDirectory: socketDir };
 }
 
-/** For commands that work without a member. */
+/**
+ * Returns the socket of the running server, or else the configured one, for commands that work without a
+ * member.
+ */
 export function socketNow(postgres: PostgresConfig): Socket {
   const { socketDirectory, port } = findServer(postgres.dataDir)?.place ?? placeInFile(postgres);
   return { socketDirectory, port };
 }
 
-/** Why a restart would leave the server down, or out of reach. Null: nothing is known against the file's values. */
+/**
+ * Returns why a restart with the configured address and socket would leave the server down or unreachable.
+ * Null if no such problem is known.
+ */
 export function whyNotMoved(postgres: PostgresConfig, running: ServerPlace): string | null {
   const { listen, socketDir, advertise, user } = postgres;
   const isOtherPort = listen.port !== running.port;
   if (isOtherPort && parseHostPort(advertise)?.port === running.port)
     return `[postgres] listen has port ${listen.port}, and advertise still ${running.port}`;
-  // On its present port the server itself is in the way.
+  // The running server occupies its current port, so if the port stays the same, the address is tested with
+  // any free port.
   const tried = { host: listen.host, port: isOtherPort ? listen.port : 0 };
   const closed = isOtherPort || listen.host !== running.listenAddresses ? tryPort(tried) : null;
   if (closed !== null)
@@ -40,17 +50,25 @@ export function whyNotMoved(postgres: PostgresConfig, running: ServerPlace): str
 }
 
 export class ServerPlaces {
-  /** Of the next server. */
+  /** Where the server will listen after its next start. */
   readonly next: ServerPlace;
-  /** As in `MemberStatus`. */
+  /** The configured settings that have no effect, each with the reason, as in `MemberStatus`. */
   readonly notInForce: readonly string[] = [];
   readonly #postgres: PostgresConfig;
-  /** The server that ran at this member's start: a supervisor before 0.5.0 does not say where it listens. */
+  /**
+   * The server that was running when this member started. It is needed because a supervisor before 0.5.0 does
+   * not report where the server listens.
+   */
   readonly #found: ReturnType<typeof findServer>;
-  /** Of the running server, or else of the next. Null: unknown until the supervisor answers. */
+  /**
+   * Where the running server listens, or `next` if none is running. Null if that is unknown until the
+   * supervisor answers.
+   */
   #present: ServerPlace | null;
 
-  /** @param mayBeHidden PostgreSQL may be in another container. */
+  /**
+   * @param mayBeHidden is true if PostgreSQL may run in another container, where this process cannot see it.
+   */
   constructor(postgres: PostgresConfig, mayBeHidden: boolean, found = findServer(postgres.dataDir)) {
     this.#postgres = postgres;
     this.#found = found;
@@ -63,12 +81,16 @@ export class ServerPlaces {
     this.#present = found?.place ?? (mayBeHidden ? null : this.next);
   }
 
+  /** Updates the current location from a report of the supervisor. */
   saw({ postmaster }: Pick<SupervisorReport, "postmaster">): void {
     const found = postmaster?.pid === this.#found?.pid ? this.#found?.place : undefined;
     this.#present = postmaster?.place ?? found ?? this.next;
   }
 
-  /** `others`, with a socket that is the present one whenever it is read. */
+  /**
+   * Returns `others` with the getters `socketDirectory` and `port`, which always give the server's current
+   * socket.
+   */
   withSocket<Others extends object>(others: Others): Others & Socket {
     const present = () => this.#present ?? this.next;
     return {
@@ -82,7 +104,12 @@ export class ServerPlaces {
     };
   }
 
-  /** @param known the cluster's address of this PostgreSQL. @returns the file's, as far as the server is reached there. */
+  /**
+   * Returns the address that the cluster state should have for this PostgreSQL. The configured host and port
+   * are each used only once the server listens there.
+   * @param known is the address that the cluster state has now.
+   * @param named is the address from the configuration file.
+   */
   address(known: string, named: string): string {
     const [present, { listen }] = [this.#present, this.#postgres];
     const [old, wanted] = [parseHostPort(known), parseHostPort(named)];

@@ -1,4 +1,7 @@
-/** `guacamole shutdown`: has the supervisor carry out the orderly end, and follows it. */
+/**
+ * Implements `guacamole shutdown`: asks the supervisor to shut this host's PostgreSQL down in an orderly way,
+ * and polls its progress.
+ */
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { HostToEnd, ShutdownOutcome, ShutdownRequest } from "../../cli/client/ports.ts";
@@ -15,19 +18,23 @@ import { systemClock as clock } from "../../system/system-clock.ts";
 import { shutdownSignal } from "../this-process.ts";
 
 const POLL_MS = 250;
-/** A member has started the next supervisor by then. */
+/**
+ * How long to wait for a supervisor that cannot be connected to. A running member has started a new
+ * supervisor by then.
+ */
 const ABSENT_MS = 3_000;
+/** How long to wait for a supervisor that accepts the connection, but gives no usable answer. */
 const MUTE_MS = 15_000;
 const GONE_MS = 10_000;
 const WAY_BACK = "Nothing starts here until the next boot, or until 'guacamole shutdown --cancel'.";
 
 interface Places {
   readonly socketPath: string;
-  /** Null: not known. */
+  /** PostgreSQL's data directory. Null if it is unknown, because only the socket was given. */
   readonly dataDirectory: string | null;
 }
 
-/** Null: a witness. */
+/** Returns the supervisor's socket and the data directory. The value is null on a witness. */
 function placesOf({ configPath, supervisorSocket }: HostToEnd): Result<Places | null, string> {
   if (supervisorSocket !== null) return ok({ socketPath: supervisorSocket, dataDirectory: null });
   const config = loadMemberConfig(configPath, process.env);
@@ -39,7 +46,10 @@ function placesOf({ configPath, supervisorSocket }: HostToEnd): Result<Places | 
   return ok(postgres === null ? null : { socketPath, dataDirectory: postgres.dataDir });
 }
 
-/** On a connection of its own, so that it also reaches a supervisor that was started since. */
+/**
+ * Sends one request over a new connection, so that it also reaches a supervisor that was started after the
+ * previous request.
+ */
 async function askOnce<Kind extends "end-host" | "cancel-end">(
   socketPath: string,
   request: SupervisorRequest & { readonly kind: Kind },
@@ -52,7 +62,7 @@ async function askOnce<Kind extends "end-host" | "cancel-end">(
     .finally(() => supervisor.value.close());
 }
 
-/** @returns whether there was an end to cancel. */
+/** Cancels the shutdown of this host. @returns whether there was a shutdown to cancel. */
 export async function cancelShutdown(host: HostToEnd): Promise<Result<boolean, string>> {
   const places = placesOf(host);
   if (!places.ok || places.value === null) return places.ok ? ok(false) : places;
@@ -62,7 +72,10 @@ export async function cancelShutdown(host: HostToEnd): Promise<Result<boolean, s
   return answer.value.code === "unsupported" ? ok(false) : err(answer.value.message);
 }
 
-/** Resolves when PostgreSQL has stopped, however long its checkpoint advances: the caller's own limit ends this process. */
+/**
+ * Runs the shutdown, and resolves when PostgreSQL has stopped. It waits for as long as the shutdown
+ * checkpoint makes progress, because the caller's own timeout terminates this process.
+ */
 export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOutcome> {
   const places = placesOf(request);
   if (!places.ok) return { kind: "usage", text: places.error };
@@ -72,7 +85,10 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
   const { drainMs, isFinal, tell } = request;
   const untilMs = clock.nowMs() + request.withinMs;
   let [answeredAtMs, told] = [clock.nowMs(), 0];
-  /** The supervisor that has begun it. Another one is told again, and this one not: somebody may have cancelled. */
+  /**
+   * The pid of the supervisor that has started the shutdown. If a new supervisor knows of no shutdown, it is
+   * asked again. The same supervisor is not, because somebody may have cancelled the shutdown.
+   */
   let begunBy: number | undefined;
   let mustBegin = true;
   for (; !shutdownSignal.aborted; await clock.sleep(POLL_MS)) {
@@ -114,14 +130,17 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
   return { kind: "unknown", text: "The shutdown continues. 'guacamole shutdown --cancel' cancels it." };
 }
 
-/** The supervisor has files open beside the data, and systemd unmounts when this command has ended. A member that hangs keeps it. */
+/**
+ * Waits until the supervisor has exited, because it has files open beside the data, and systemd unmounts the
+ * disk after this command. The wait is limited, because a hung member keeps the supervisor running.
+ */
 async function untilGone(pid: number | undefined): Promise<void> {
   const untilMs = clock.nowMs() + GONE_MS;
   while (pid !== undefined && processState(pid) !== null && clock.nowMs() < untilMs)
     await clock.sleep(POLL_MS);
 }
 
-/** PostgreSQL and PgBouncer outlive their supervisor. */
+/** Stops PgBouncer and PostgreSQL without the supervisor. Both keep running when their supervisor dies. */
 async function stopAlone(dataDirectory: string): Promise<ShutdownOutcome> {
   const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
   const pooler = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });

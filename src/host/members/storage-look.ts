@@ -1,4 +1,4 @@
-/** Looks into the storage for backups, while this host belongs to no cluster. */
+/** Searches the backup storage for the data of an earlier cluster, while this host belongs to no cluster. */
 import { messageOf } from "../../base/message-of.ts";
 import type { StoragePlaces } from "../../bootstrap/former-cluster.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
@@ -10,10 +10,10 @@ import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import { supervisorStart } from "../local-postgres.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 
-/** Each look may be a request to an object store. */
+/** How long the result of a probe is reused. Each probe may be a request to an object store. */
 const AGAIN_MS = 5_000;
 
-/** The storage may hang, so nobody waits for a look, and only one runs. */
+/** Probes the storage in the background, one probe at a time, because the storage may hang. */
 export class StorageLook {
   readonly #options: MemberProcessOptions;
   #last: {
@@ -27,7 +27,10 @@ export class StorageLook {
     this.#options = options;
   }
 
-  /** Of the last look into these places. Null: none has ended yet. */
+  /**
+   * Returns the findings of the last probe of these locations, and starts a new probe if one is due. Null if
+   * no probe of them has finished yet.
+   */
   findingsIn(places: StoragePlaces): readonly StorageFinding[] | null {
     const { config, clock } = this.#options;
     if (config.postgres === null || places.directories.length + places.stanzas.length === 0) return [];
@@ -48,11 +51,14 @@ export class StorageLook {
 
   async #look(postgres: PostgresConfig, places: StoragePlaces): Promise<readonly StorageFinding[]> {
     const { config, clock } = this.#options;
-    // A server that is to be taken over has its backups there. No data is made while a host has some.
+    // If this host has PostgreSQL data, the storage may rightly hold the backups of that server, which is to
+    // be adopted. No new data is created anyway while a host has some.
     if (majorOfData(postgres.dataDir) !== null) return [];
-    // None is started for this: it would outlive the member, with the state of a disk that may be mounted later.
+    // Where the member starts its own supervisor, it searches the storage itself. A supervisor that was
+    // started for this purpose would outlive the member, with the state of a disk that may only be mounted
+    // later.
     if (supervisorStart(this.#options, postgres) !== null) return findFormerData(places, postgres.dataDir);
-    // In a pod, only the supervisor's container has the storage and the tool.
+    // In a pod, only the supervisor's container has the storage and the backup tool.
     const supervisor = await connectSupervisor({ socketPath: config.supervisorSocket, clock });
     if (!supervisor.ok) throw new Error(supervisor.error);
     try {

@@ -1,4 +1,7 @@
-/** Replaces a supervisor whose release or settings are not the member's (`supervisor/process/successor.ts`). */
+/**
+ * Replaces a supervisor whose release or settings differ from its member's
+ * (`supervisor/process/successor.ts`).
+ */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
@@ -8,18 +11,20 @@ import { whyBusy } from "../../supervisor/process/successor.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
 export interface SupervisorReleaseOptions {
-  /** Of the member. */
+  /** The member's release. */
   readonly release: string;
+  /** The settings with which the supervisor should run. */
   readonly wanted: Wanted;
   /**
-   * Replaces the supervisor by one of the member's release. The error says why the old one continues. Null: something else starts it.
+   * Replaces the supervisor with one of the member's release, and resolves to the new pid, or to the reason
+   * why the old supervisor keeps running. Null if the supervisor is not started by the member.
    */
   readonly replace: (() => Promise<Result<number, string>>) | null;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** For a supervisor that does not report its release. */
+/** The release that is shown for a supervisor that does not report one. */
 const UNTOLD = "0.2.0 or older";
 const OF_CONTAINER =
   "it started with PostgreSQL's container: restart that container with this release's image, which restarts PostgreSQL";
@@ -33,7 +38,10 @@ export class SupervisorRelease {
   readonly #options: SupervisorReleaseOptions;
   #seen: string | null = null;
   #lacks = "";
-  /** Settings cause one replacement per process, so that nothing can make it a loop. */
+  /**
+   * Whether this process has already replaced a supervisor. Different settings then cause no further
+   * replacement, which rules out an endless loop.
+   */
   #hasReplaced = false;
   #whyKept: string | null = null;
   #replacing: Promise<void> | null = null;
@@ -44,24 +52,30 @@ export class SupervisorRelease {
     this.#options = options;
   }
 
-  /** Null: none has answered yet. */
+  /** The supervisor's release, and why it has not been replaced. Null if no supervisor has answered yet. */
   get status(): SupervisorStatus | null {
     if (this.#seen === null) return null;
     return { release: this.#seen, ...(this.#whyKept === null ? {} : { whyKept: this.#whyKept }) };
   }
 
-  /** As in `MemberStatus`. */
+  /** The configured settings that have no effect, each with the reason, as in `MemberStatus`. */
   get notInForce(): readonly string[] {
     if (this.#lacks === "" || this.#whyKept === null) return [];
     return [`its supervisor still runs with other values for ${this.#lacks}: ${this.#whyKept}`];
   }
 
-  /** Resolves when no replacement is in progress. Before that, no supervisor may be started only because none answers. */
+  /**
+   * Resolves when no replacement is in progress. Until then, the caller must not start a supervisor merely
+   * because none answers.
+   */
   async settled(): Promise<void> {
     await this.#replacing;
   }
 
-  /** The supervisor has answered. One of another release, or with other settings, is replaced now, if possible. */
+  /**
+   * Handles a report from the supervisor. If its release or settings differ from the member's, this starts a
+   * replacement where possible.
+   */
   saw(report: SupervisorReport): void {
     const { release, wanted, replace, clock } = this.#options;
     const seen = report.supervisor?.release ?? UNTOLD;

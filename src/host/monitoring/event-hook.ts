@@ -4,14 +4,21 @@ import { type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
 import type { EventHookConfig } from "../../config/notify-config.ts";
 import { runAsUser } from "../../system/system-user.ts";
 
+/** How much of the hook's output or error is reported. */
 const TOLD_CHARACTERS = 300;
 
-/** Whom a member that is root runs the hook as. A witness has no user of PostgreSQL. */
+/**
+ * Returns the user as which a member that runs as root runs the hook. A witness has no PostgreSQL user, and
+ * uses `nobody`.
+ */
 export function hookUserOf(postgres: { readonly user: string } | null): string {
   return postgres?.user ?? "nobody";
 }
 
-/** Texts are in its environment, which the process list does not show. */
+/**
+ * Returns the receiver that runs the hook. The notification's texts are passed in the environment, which the
+ * process list does not show.
+ */
 export function eventHook({ program, timeoutMs }: EventHookConfig, user: string, member: string): Receiver {
   return {
     id: receiverId("on-event", program),

@@ -1,4 +1,7 @@
-/** Measures this host when metrics are asked for. Nothing is asked of PostgreSQL or of a disk otherwise. */
+/**
+ * Measures this host when metrics are requested. At other times these gauges cause no query of PostgreSQL and
+ * no disk access.
+ */
 import type { OwnMember } from "../../agent/own-member.ts";
 import type { RoomWatch } from "../../agent/status/room-watch.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -11,18 +14,24 @@ import type { Probe } from "../../postgres/probe.ts";
 
 export interface HostGaugesOptions extends OwnMember {
   readonly roomWatch: Pick<RoomWatch, "disks">;
-  /** Null: a witness. */
+  /** Null on a witness. */
   readonly probe: Pick<Probe, "allSlots"> | null;
   readonly ask: Ask;
 }
 
-/** A server or a storage that hangs must not keep the other metrics from Prometheus. */
+/**
+ * How long a scrape waits for a reading. A server or storage that hangs must not keep the other metrics from
+ * reaching Prometheus.
+ */
 const WAIT_MS = 500;
 const SLOTS_DEADLINE_MS = 2_000;
 const SLOTS_KEPT_MS = 5_000;
 const BACKUPS_KEPT_MS = 30_000;
 
-/** Its loop notes when the primary wrote which WAL. */
+/**
+ * Returns the side loop for metrics. It measures the host on request, and continuously records when the
+ * primary was seen at which LSN.
+ */
 export function hostGauges(options: HostGaugesOptions) {
   const { selfId, consensus, roomWatch, probe, ask, clock, log } = options;
   const times = new WalTimes();
@@ -64,9 +73,11 @@ export function hostGauges(options: HostGaugesOptions) {
 }
 
 /**
- * One reading at a time, however many ask. A slow one goes on, and until it ends the previous one is the answer; null before the first.
+ * Caches the result of `read` for `keptMs`, and runs only one reading at a time, however many callers ask.
+ * Callers wait at most `WAIT_MS` for a reading. A slower one continues, and until it finishes they get the
+ * previous result, or null if there is none.
  *
- * @param read never rejects.
+ * @param read must never reject.
  */
 function remembered<T>(clock: Clock, keptMs: number, read: () => Promise<T>): () => Promise<T | null> {
   let value: T | null = null;

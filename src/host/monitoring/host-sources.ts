@@ -1,4 +1,4 @@
-/** The files of a support bundle that come from the host, and need no running member. */
+/** Reads the files of a support bundle that come from the host itself, and so need no running member. */
 
 import { existsSync } from "node:fs";
 import { availableParallelism, freemem, hostname, loadavg, release, totalmem, uptime } from "node:os";
@@ -29,7 +29,10 @@ import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts
 import { runProgram } from "../../system/program.ts";
 import { type Content, type Source, supportFile } from "./support-file.ts";
 
-/** Every other key is masked, so a new one is hidden until it is named here. */
+/**
+ * The keys of `guacamole.toml` whose values are shown. Other values are masked, so a new key is hidden until
+ * it is added to this list.
+ */
 const HARMLESS = new RegExp(
   `^(?:${[
     "name|data-dir|init|cluster\\.(?:name|members|size|backup)|supervisor\\.socket|watchdog\\.(?:mode|device)",
@@ -43,25 +46,28 @@ const HARMLESS = new RegExp(
 
 interface ShownConfig {
   readonly text: string;
-  /** The masked values, to look for them in logs. */
+  /** The values that were masked, so that they can be removed from logs too. */
   readonly secrets: readonly string[];
 }
 
-/** More than a file may have, because statements are left out of it. */
+/**
+ * How much of PostgreSQL's log is read. This exceeds the size limit of a bundle's file, because statements
+ * are filtered out afterwards.
+ */
 const POSTGRES_LOG_BYTES = 8 * FILE_BYTES_MAX;
 const JOURNAL_LINES = 4_000;
 export const WITNESS: Content = { none: "a witness has no PostgreSQL" };
 
 export interface Host {
-  /** Null: the usual one, which need not exist. */
+  /** The path of `guacamole.toml`. If null, the default path is used, where the file need not exist. */
   readonly configPath: string | null;
-  /** Null: it is not valid. */
+  /** Null if the configuration is not valid. */
   readonly config: MemberConfig | null;
   readonly environment: Environment;
   readonly clock: Clock;
 }
 
-/** The sources by the names of their files, and the secrets of the host's file. */
+/** Returns the source of each file by the file's name, and the secrets in the host's `guacamole.toml`. */
 export function hostSources({ configPath, config, environment, clock }: Host) {
   const fileText = readHostFile(configPath);
   const shown = shownConfig(fileText.ok ? fileText.value : "", environment);
@@ -93,7 +99,7 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
       return { text: serverMessages(text, "stderr"), note: noteOf(isCut) };
     }),
     "postgresql-collector.log": ofPostgres(readCollected),
-    // The other files of its directory have passwords and keys.
+    // Only this file of the pooler's directory is included, because the others contain passwords and keys.
     "pgbouncer.ini": ofPooler(async ({ poolerDirectory }) => {
       const { text, isCut } = await readRotated(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
       return { text, note: noteOf(isCut) };
@@ -106,7 +112,10 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
   return { sources, secrets: shown.secrets };
 }
 
-/** What the command line reads by itself. Null: no member is set up on this host. */
+/**
+ * Reads the host's files for the command line, without asking a member. Returns null if no member is set up
+ * on this host.
+ */
 export async function readHostFiles(
   configPath: string | null,
   environment: Environment,
@@ -152,7 +161,10 @@ async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {
   throw new Error(`${path} does not exist: it has not run here, or logs to the output of its container`);
 }
 
-/** The member's log of earlier runs, too, and what systemd says of it. */
+/**
+ * Reads systemd's journal of guacamole's service, which also has the member's log of earlier runs, and
+ * systemd's own messages about it.
+ */
 async function readJournal(signal: AbortSignal): Promise<Content> {
   if (!existsSync("/run/systemd/system")) return { none: "this host does not run systemd" };
   const command = ["journalctl", "--unit=guacamole", `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
@@ -190,11 +202,14 @@ async function readControl(
   const program = join(installation.value.binDirectory, "pg_controldata");
   const ran = await runProgram({ command: [program, "-D", dataDir], signal });
   if (!ran.ok) throw new Error(ran.error.message);
-  // With the nonce, one can tell from a login attempt whether a role exists.
+  // The nonce is removed, because with it a login attempt would reveal whether a role exists.
   return { text: ran.value.stdout.replace(/^Mock authentication nonce:.*\n/m, "") };
 }
 
-/** Each format has the same messages, so the first one is enough. */
+/**
+ * Reads the log of PostgreSQL's logging collector. Each log format has the same messages, so the first one is
+ * enough.
+ */
 async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
   const [first] = await collectedLogs(dataDir);
   if (first === undefined) return { none: "PostgreSQL names no file of a logging collector" };
@@ -204,9 +219,10 @@ async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
   return { text: serverMessages(end.text, format), note: noteOf(end.isCut) };
 }
 
-// The host's file for a support bundle. It is written anew from its keys, because comments may hold secrets.
-
-/** The keys of the file, and those that the environment sets. */
+/**
+ * Renders the keys of `guacamole.toml`, and the ones that environment variables set, for a support bundle.
+ * The text is generated from the parsed keys, because the file's comments may contain secrets.
+ */
 export function shownConfig(fileText: string, environment: Environment): ShownConfig {
   const tree = parseToml(fileText);
   const secrets: string[] = [];
@@ -226,7 +242,10 @@ export function shownConfig(fileText: string, environment: Environment): ShownCo
   return { text: [...inFile, ...inEnvironment].join(""), secrets };
 }
 
-/** A hook is the path of a program. With arguments it is not valid, and they may be secrets. */
+/**
+ * Checks whether the value is a hook's plain program path. A hook with arguments is not valid, and the
+ * arguments may be secrets.
+ */
 function isProgram(key: string, value: unknown): boolean {
   return key.startsWith("hooks.") && /^\/[\w./-]+$/.test(String(value));
 }

@@ -1,4 +1,7 @@
-/** The files of a support bundle as a running member makes them: its own view of the cluster, and its host's files. */
+/**
+ * Produces the files of a support bundle on a running member: the member's view of the cluster, and its
+ * host's files.
+ */
 
 import { describeEvent } from "../../api/history/describe-event.ts";
 import { isForEverybody } from "../../api/history/event-pages.ts";
@@ -22,13 +25,17 @@ const ASK_DEADLINE_MS = 3_000;
 
 export interface RunningMember {
   readonly consensus: Consensus;
-  /** Null: a witness. */
+  /** Null on a witness, as is `probe`. */
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
+  /** Sends a GET request to the member's own API. */
   readonly view: (path: string) => Promise<Response>;
 }
 
-/** Never rejects: the file says why it could not be had. */
+/**
+ * Produces one file of the bundle. It never rejects: after a failure, the returned file says why its content
+ * is missing.
+ */
 export function memberFile(
   name: SupportFileName,
   options: MemberProcessOptions,
@@ -41,7 +48,8 @@ export function memberFile(
     if (!response.ok) throw new Error(`GET ${path} was answered with ${response.status}: ${text}`);
     return text;
   };
-  // The bundle shows only what is known to be harmless, which a value from a file never is.
+  // Checks whether a setting has had a value that was read from a file. The bundle shows only values that are
+  // known to be harmless, which such a value never is.
   const isFromFile = (name: string) => consensus.state.fromFiles?.includes(name.toLowerCase()) === true;
   const documentAt = (path: string) => async () => ({ document: parseJson(await read(path)) });
   const sources: Readonly<Record<SupportFileName, Source>> = {
@@ -66,9 +74,11 @@ export function memberFile(
     "supervisor.json": async () => {
       if (supervisor === null) return WITNESS;
       const answer = await ask(supervisor, { kind: "look", isPatient: true });
-      // The settings are in a file of their own, which hides the values of applications.
+      // The values from `ALTER SYSTEM` are left out. The settings are in a separate file of the bundle, which
+      // masks the values of applications.
       const { altered: _altered, ...document } = answer.look;
-      // The hash of the environment would let a password in it be guessed.
+      // The hash of the environment is left out, because it would let a password in the environment be
+      // guessed.
       const { startedWith: _, ...its } = answer.look.supervisor ?? {};
       return { document: { ...document, supervisor: its } };
     },

@@ -1,4 +1,7 @@
-/** All that a host with receivers of notifications runs (`roadmap/0021-notifications.md`). */
+/**
+ * Assembles the side loops that a host runs if it has receivers of notifications
+ * (`roadmap/0021-notifications.md`).
+ */
 
 import { join } from "node:path";
 import { DeliveryLoop } from "../../agent/monitoring/delivery-loop.ts";
@@ -54,7 +57,7 @@ export class Notifier {
     this.loops = [majority, ...deliveries, { name: "receivers", reports, close: () => this.#stop.abort() }];
   }
 
-  /** One attempt for each receiver, past whatever waits. */
+  /** Sends a test notification to each receiver, once, ahead of any queued notifications. */
   test(): Promise<readonly ReceiverTrial[]> {
     const { clock } = this.#self;
     const member = this.#member;

@@ -1,4 +1,7 @@
-/** Makes one file of a support bundle from its source: in time, without secrets, and within the limit. */
+/**
+ * Produces one file of a support bundle from its source: within a timeout, without secrets, and within the
+ * size limit.
+ */
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -13,19 +16,26 @@ import { fromNextLine } from "../../postgres/log-ends.ts";
 
 const DEADLINE_MS = 4_000;
 
-/** The form of the content decides how secrets are taken out. `none` says why this host has no such file. */
+/**
+ * The content of a file. Its form decides how secrets are removed. `none` says why this host has no such
+ * file.
+ */
 export type Content = { readonly note?: string | undefined } & (
   | { readonly document: unknown }
-  /** Lines that guacamole wrote. */
+  /** Log lines that guacamole wrote. */
   | { readonly log: string }
   | { readonly text: string }
   | { readonly none: string }
 );
 
-/** @throws {Error} that says why the file cannot be had. */
+/** Reads the content of one file. @throws {Error} that says why the content cannot be read. */
 export type Source = (signal: AbortSignal) => Promise<Content>;
 
-/** Never rejects. @param known secrets of this host and its cluster. */
+/**
+ * Reads a source and removes its secrets. It never rejects: after a failure, the file is `missing` and has
+ * the reason.
+ * @param known the secrets of this host and its cluster.
+ */
 export async function supportFile(
   name: string,
   source: Source,
@@ -53,7 +63,10 @@ function textOf(content: Exclude<Content, { readonly none: string }>, known: rea
   return `${JSON.stringify(documentWithoutSecrets(content.document, known), null, 2)}\n`;
 }
 
-/** A log keeps its end. Lists in documents begin with the newest, and keep their beginning. */
+/**
+ * Truncates a text to the size limit. A log keeps its end. Any other file keeps its beginning, because the
+ * lists in documents start with the newest entry.
+ */
 function limited(name: string, text: string): { readonly text: string; readonly cut?: string } {
   const bytes = Buffer.from(text);
   if (bytes.length <= FILE_BYTES_MAX) return { text };

@@ -1,4 +1,7 @@
-/** Posts notifications, signed as Standard Webhooks specifies. No message from here has the URL or the secret. */
+/**
+ * Posts notifications to a webhook, signed as Standard Webhooks specifies. No message from this file contains
+ * the URL or the secret.
+ */
 import { createHmac } from "node:crypto";
 import { unescape as percentDecoded } from "node:querystring";
 import { type Attempt, type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
@@ -11,9 +14,9 @@ import type { WebhookConfig } from "../../config/notify-config.ts";
 import { http } from "../../system/http.ts";
 
 const TIMEOUT_MS = 10_000;
-/** 24 to 64 bytes. */
+/** A signing secret: 24 to 64 bytes in base64, with an optional prefix. */
 const SECRET = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
-/** The old one and the new one. */
+/** Two secrets are allowed, so that the old and the new one both sign during a rotation. */
 const SECRETS_MAX = 2;
 const BODY_TOLD = 200;
 
@@ -22,7 +25,10 @@ interface WebhookFiles {
   readonly authorities: string | null;
 }
 
-/** The files are read for each attempt, so they can be replaced without a restart. */
+/**
+ * Returns the receiver for a webhook. Its secret and CA files are read for each attempt, so they can be
+ * replaced without a restart.
+ */
 export function webhook(config: WebhookConfig, clock: Clock): Receiver {
   return {
     id: receiverId("webhook", config.url),
@@ -35,7 +41,10 @@ export function webhook(config: WebhookConfig, clock: Clock): Receiver {
   };
 }
 
-/** The error names the file, and quotes nothing of it. */
+/**
+ * Reads the signing secrets and the CA certificates. An error names the file, but quotes none of its
+ * contents.
+ */
 export function readWebhookFiles({ secretFile, caFile }: WebhookConfig): Result<WebhookFiles, string> {
   const secrets = secretFile === null ? ok([]) : readSecrets(secretFile);
   if (!secrets.ok) return secrets;
@@ -107,12 +116,18 @@ async function post(
   return { isOk, detail, ...(said === "" ? {} : { body: said.slice(0, BODY_TOLD).toWellFormed() }) };
 }
 
-/** Somebody's reason for a pause must not become a link, or call a whole channel. */
+/**
+ * Escapes the characters that chat services interpret. A user's text, such as the reason for a pause, must
+ * not become a link or notify a whole channel.
+ */
 function forChat(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 
-/** Servers quote the path that they do not know. */
+/**
+ * Removes the parts of the webhook's URL from a response, because servers quote a path that they do not know,
+ * and the URL is a secret.
+ */
 function withoutPartsOf(url: string, text: string): string {
   const parts = url.split(/[/?&=:@#]/).filter((part) => part.length >= 6);
   return [...parts, ...parts.map((part) => percentDecoded(part))].reduce(

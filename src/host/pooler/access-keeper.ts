@@ -1,4 +1,7 @@
-/** Works out who gets through this host's pooler, and how the pooler logs in. It asks no server: it is on the path of each failover. */
+/**
+ * Works out which clients this host's pooler admits, and with which credentials the pooler logs in to
+ * PostgreSQL. It queries no server, because it is on the critical path of each failover.
+ */
 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -26,7 +29,7 @@ import { PoolerCertificate } from "./pooler-certificate.ts";
 
 export interface AccessKeeperOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorLink, "installed" | "ownTls">;
-  /** The member's. */
+  /** The member's data directory, not PostgreSQL's. */
   readonly dataDirectory: string;
 }
 
@@ -80,7 +83,10 @@ export class AccessKeeper {
   }
 }
 
-/** Read each time: an address that moves between hosts comes and goes. */
+/**
+ * Returns the address ranges that `samehost` and `samenet` mean on this host. They are read at each call,
+ * because a virtual IP address moves between hosts.
+ */
 function hostRanges(): HostRanges {
   const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const ranges = (texts: readonly string[]) => {

@@ -1,11 +1,17 @@
-/** Answers `JUDGE_ROLES` from this host's PostgreSQL. */
+/**
+ * Answers the call `JUDGE_ROLES` from this host's PostgreSQL: whether the poolers admit certain roles, before
+ * and after a planned change.
+ */
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import type { JudgedChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { judgeChange } from "../../decision/pooler/judge-roles.ts";
 import type { OwnPostgres } from "../local-postgres.ts";
 
-/** Rejects if the server cannot be asked. */
+/**
+ * Reads the catalog, and evaluates the change against it. The promise rejects if the server cannot be
+ * queried.
+ */
 export async function judgeHere(
   { newCatalog, poolerRole }: Pick<OwnPostgres, "newCatalog" | "poolerRole">,
   state: ClusterState,

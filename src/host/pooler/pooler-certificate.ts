@@ -1,4 +1,7 @@
-/** The certificate that this host's pooler shows to servers. The member's own would let it replicate. */
+/**
+ * The client certificate that this host's pooler presents to PostgreSQL servers. The member's certificate is
+ * not used, because it would allow the pooler to replicate.
+ */
 import { createPrivateKey } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
@@ -21,10 +24,17 @@ const VALID_MS = 365 * DAY_MS;
 const RENEWED_BEFORE_MS = 120 * DAY_MS;
 
 export class PoolerCertificate {
-  /** Has the key and the certificate, so that a restart of the member changes nothing for PgBouncer. */
+  /**
+   * The file that stores the key and the certificate, so that a restart of the member changes nothing for
+   * PgBouncer.
+   */
   readonly #file: string;
   readonly #log: Log;
   #present: KeyedCertificate | null = null;
+  /**
+   * The CA against which the current certificate was last checked, and the time until which it needs no
+   * renewal.
+   */
   #good: { readonly authorityPem: string; readonly untilMs: number } | null = null;
 
   constructor(file: string, log: Log) {
@@ -32,7 +42,11 @@ export class PoolerCertificate {
     this.#log = log;
   }
 
-  /** Every server trusts the CA that signs. The key stays: PgBouncer reads the two files at each connection. */
+  /**
+   * Returns a certificate that the given CA has signed, and renews it when it is due. Every server trusts the
+   * signing CA. A renewal reuses the private key, because PgBouncer reads the key file and the certificate
+   * file at each connection.
+   */
   async signedBy(authority: CertificateAuthority, wallMs: number): Promise<KeyedCertificate> {
     const authorityPem = authority.certificatePem;
     const isGood = this.#good?.authorityPem === authorityPem && wallMs < this.#good.untilMs;
@@ -69,14 +83,17 @@ export class PoolerCertificate {
     try {
       writeDurably(this.#file, `${privateKeyPem}${certificatePem}`);
     } catch (error) {
-      // It works all the same, and the next start signs another.
+      // The certificate works without the file. The member signs another one after its next start.
       this.#log.warn("pooler.certificate-not-kept", { why: messageOf(error) });
     }
     return { certificatePem, privateKeyPem };
   }
 }
 
-/** Never, if it lasts as long as its CA. */
+/**
+ * Returns when a certificate must be renewed: at once if another CA has signed it, and never if it is valid
+ * for as long as its CA.
+ */
 function renewalOf(certificatePem: string, authorityPem: string): number {
   if (!isSignedBy(certificatePem, authorityPem)) return Number.NEGATIVE_INFINITY;
   const { notAfterMs } = readCertificate(certificatePem);

@@ -1,4 +1,7 @@
-/** `guacamole pooler stop`: ends this host's PgBouncer, which outlives the member and the supervisor. */
+/**
+ * Implements `guacamole pooler stop`, which stops this host's PgBouncer. PgBouncer keeps running after the
+ * member and the supervisor have exited.
+ */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { MemberConfig } from "../../config/config.ts";
 import { loadMemberConfig } from "../../config/config-file.ts";
@@ -11,14 +14,14 @@ import { alone } from "../data-lock.ts";
 
 type Stopped = Result<{ readonly wasRunning: boolean }, string>;
 
-/** Refused while the member runs, which would start it again. */
+/** Stops PgBouncer. This is refused while the member runs, because the member would start PgBouncer again. */
 export async function stopPooler(configPath: string | null): Promise<Stopped> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
   return alone(config.value.dataDir, () => endPooler(config.value));
 }
 
-/** For whoever has the member's lock. */
+/** Stops PgBouncer. The caller must hold the member's lock. */
 export async function endPooler({ postgres, supervisorSocket }: MemberConfig): Promise<Stopped> {
   return postgres === null ? ok({ wasRunning: false }) : endPoolerOf(postgres.dataDir, supervisorSocket);
 }
@@ -27,7 +30,8 @@ export async function endPoolerOf(dataDirectory: string, socketPath: string): Pr
   const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
   const wasRunning = findPooler(directory) !== null;
   const supervisor = await connectSupervisor({ socketPath, clock });
-  // Or it would start another one. That of an older release refuses, and starts none.
+  // The supervisor is asked first, or it would restart PgBouncer. A supervisor of an older release refuses
+  // the request, but does not start a PgBouncer either.
   if (supervisor.ok)
     await supervisor.value.request({ kind: "end-pooler" }).finally(() => supervisor.value.close());
   const left = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });

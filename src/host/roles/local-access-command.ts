@@ -1,4 +1,7 @@
-/** `guacamole break-glass local`: superuser access on this host, without asking anybody, and never without a trace. */
+/**
+ * Implements `guacamole break-glass local`, which gives superuser access to this host's PostgreSQL without
+ * asking any member. The access is refused unless it can first be recorded on disk.
+ */
 
 import { messageOf } from "../../base/message-of.ts";
 import { EXIT } from "../../cli/client/exit-code.ts";
@@ -22,11 +25,14 @@ import { reachSupervisor } from "../reach-supervisor.ts";
 import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
 
 const LOOK_DEADLINE_MS = 2_000;
-/** How long a PostgreSQL that was started here may take until it lets somebody in. */
+/** How long a PostgreSQL that this command has started may take until it accepts connections. */
 const READY_MS_MAX = 60_000;
 const POLL_MS = 100;
 
-/** Runs psql as the superuser, with a line in the trace before and after. @returns psql's exit code, or why it was not run. */
+/**
+ * Runs `psql` as the superuser, and records the start and the end of the access.
+ * @returns the exit code of `psql`, or an exit code for the reason why `psql` was not run.
+ */
 export async function accessLocally(options: LocalAccessOptions): Promise<number> {
   const config = loadMemberConfig(options.configPath, process.env);
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
@@ -89,7 +95,10 @@ function traceOf({ reason, who }: LocalAccessOptions, username: string): LocalAc
   };
 }
 
-/** Null once PostgreSQL lets the superuser in; else why it does not, and what to do. */
+/**
+ * Checks that PostgreSQL accepts the superuser's connections, and starts it first if that is needed and
+ * allowed. Returns null on success, and otherwise a message with the reason and the remedy.
+ */
 async function becomeReady(
   config: MemberConfig,
   postgres: PostgresConfig,
@@ -121,8 +130,8 @@ async function becomeReady(
 }
 
 /**
- * Through the supervisor, the only one that starts PostgreSQL; always as a standby: another host may reign, and nobody here can
- * know.
+ * Starts PostgreSQL through the supervisor, which is the only process that may start it. It always starts as
+ * a standby, because another host may be the primary, and this command cannot know that.
  */
 async function start(config: MemberConfig, postgres: PostgresConfig, binDirectory: string): Promise<void> {
   const client = await reachSupervisor(config, postgres, binDirectory);
@@ -136,7 +145,10 @@ async function start(config: MemberConfig, postgres: PostgresConfig, binDirector
   }
 }
 
-/** Its statements are logged, under the name of whoever it is. */
+/**
+ * Runs `psql` at the terminal. PostgreSQL logs the session's statements, with the person's name in
+ * `application_name`.
+ */
 async function runPsql(
   binDirectory: string,
   postgres: PostgresConfig,
@@ -151,10 +163,12 @@ async function runPsql(
     PGUSER: "postgres",
     PGDATABASE: process.env["PGDATABASE"] ?? "postgres",
     PGAPPNAME: `break-glass ${who}`.slice(0, 63),
-    // A primary that is cut off has sessions read-only.
+    // A primary that is cut off from the cluster makes new sessions read-only by default, so this session
+    // overrides that default.
     PGOPTIONS: "-c log_statement=all -c default_transaction_read_only=off",
   });
-  // Ctrl-C and a terminal that goes are for psql; this process must live to leave the second line.
+  // Ctrl-C and the hangup of the terminal are meant for `psql`. This process must survive them, so that it
+  // can record the end of the access.
   process.on("SIGHUP", () => undefined);
   return exited;
 }

@@ -1,34 +1,48 @@
-/** The lists of revoked role certificates for PostgreSQL on this host (`peer/revocation-list.ts`). */
+/**
+ * Builds the certificate revocation lists (CRLs) with which this host's PostgreSQL refuses revoked role
+ * certificates (`peer/revocation-list.ts`).
+ */
 
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { fingerprint } from "../../peer/certificates.ts";
 import { revocationListsIn, serialsRevokedBy, signRevocations } from "../../peer/revocation-list.ts";
 
+/** The parts of the cluster state from which the revocation lists are built. */
 export type AgreedRevocations = Pick<ClusterState, "authority" | "authorityChange" | "roleCertificates">;
 
-/** The lists for PostgreSQL. */
+/** The revocation lists for this host's PostgreSQL. */
 export interface RevocationLists {
-  /** PEM, with one list per trusted CA. Null: there are none, and no certificate is refused. */
+  /**
+   * The lists as PEM, with one list for each trusted CA. Null if there are no lists, in which case no
+   * certificate is refused as revoked.
+   */
   readonly pem: string | null;
-  /** They contain all revocations of the cluster state. */
+  /** True if the lists contain all revocations of the cluster state. */
   readonly isWhole: boolean;
 }
 
 /**
- * If there is one list, every trusted CA needs one, because members' certificates are checked too. So without all of them there is no
- * list at all: accepting a revoked certificate for a moment is better than losing replication.
+ * Builds the revocation lists, and reuses them while their contents are unchanged.
+ *
+ * As soon as PostgreSQL has one list, it needs a list for every trusted CA, because it checks the members'
+ * certificates too. So if the list of one CA is unavailable, this class returns no list at all. Accepting a
+ * revoked certificate for a moment is better than losing replication.
  */
 export class Revocations {
-  /** The contents of the last lists. */
+  /**
+   * The CAs and the revoked serial numbers for which the last complete lists were built. Null if there are no
+   * such lists yet, or if the last lists were incomplete.
+   */
   #settled: string | null = null;
 
   /**
-   * Lists with the right contents are kept, because each signature gives another text.
-   *
-   * @param trusted certificates, PEM.
-   * @param present existing lists, PEM.
-   * @param isNeeded other CAs have lists, so the cluster's need one even if it is empty.
+   * Returns the revocation lists for the trusted CAs. An existing list with the right contents is reused,
+   * because signing it again would give a different text.
+   * @param trusted the certificates of the trusted CAs, as PEM.
+   * @param present the existing lists, as PEM.
+   * @param isNeeded true if PostgreSQL has lists of other CAs, so that the cluster's CAs need lists even if
+   * they are empty.
    * @throws if the key of a CA cannot be read.
    */
   async lists(
@@ -38,7 +52,7 @@ export class Revocations {
     wallMs: number,
     isNeeded = false,
   ): Promise<RevocationLists> {
-    // Expired certificates are refused anyway, by the same clock.
+    // Expired certificates need no entry, because PostgreSQL refuses them anyway, by the same clock.
     const revoked = (agreed.roleCertificates ?? []).flatMap((each) =>
       each.revoked === undefined || each.expiresAtMs <= wallMs
         ? []
@@ -51,7 +65,8 @@ export class Revocations {
     if (wanted === this.#settled && present !== null) return { pem: present, isWhole: true };
     const signers = new Map(known.map((each) => [fingerprint(each.certificatePem), each] as const));
     const names = trusted.map(fingerprint);
-    // Only this host's disk knows one of the CAs yet. The cluster state with its key will arrive soon.
+    // A trusted CA has no signer if only this host's disk knows it so far. The cluster state with that CA's
+    // key will arrive soon.
     const isWhole = names.every((name) => signers.has(name));
     const lists: string[] = [];
     for (const [at, authorityPem] of trusted.entries()) {
@@ -68,6 +83,10 @@ export class Revocations {
   }
 }
 
+/**
+ * Finds the list that this CA has signed among `lists`, and returns its text and its serial numbers. Returns
+ * null if there is none.
+ */
 async function listOf(authorityPem: string, lists: string) {
   for (const text of revocationListsIn(lists)) {
     const serials = await serialsRevokedBy(text, authorityPem);

@@ -1,4 +1,7 @@
-/** Notes when writes stop, whether or not anybody asks. It has no timer: it looks at each change of what this member knows. */
+/**
+ * Records when the cluster stops accepting writes, whether or not a client asks. It needs no timer, because
+ * it checks at each change of what this member knows.
+ */
 
 import { snapshotOf } from "../../agent/own-member.ts";
 import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
@@ -13,7 +16,10 @@ export class OutageWatch extends LoopBase implements SideLoop {
     this.look();
   }
 
-  /** The present outage. A request may come between a change and its notice, so it looks too. */
+  /**
+   * Returns the present outage, or null if there is none. It checks anew, because a request may arrive
+   * between a change and the call of `onChange`.
+   */
   look(): Outage | null {
     this.#seen = seeWrites(this.#seen, snapshotOf(this.options), this.options.clock.wallMs());
     return this.#seen.outage;

@@ -1,18 +1,18 @@
-/** The ports on which the supervisor answers load balancers for this member. */
+/** Lists and releases the ports on which the supervisor answers load balancers for this member. */
 import type { Clock } from "../../base/clock.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 
 /**
- * Asks the supervisor that runs, if one does, on which ports it answers for this member.
+ * Asks the running supervisor on which ports it answers for this member.
  *
- * @returns none where nobody answers, or one of a release that shares none.
+ * @returns an empty list if no supervisor answers, or if the supervisor's release shares no ports.
  */
 export async function sharedPorts(socketPath: string, clock: Clock): Promise<readonly number[]> {
   return ask(socketPath, clock, { kind: "list-shared-ports" });
 }
 
-/** Has the supervisor let go of the ports. */
+/** Asks the supervisor to stop listening on the shared ports. */
 export async function freePorts(socketPath: string, clock: Clock): Promise<void> {
   await ask(socketPath, clock, { kind: "share-health", place: null });
 }
@@ -29,7 +29,8 @@ async function ask(
     const answer = await client.request(request);
     return answer.ok ? answer.sharedPorts : [];
   } catch {
-    // It ended, or hangs: where its ports are still taken, that is told by who cannot listen there.
+    // The supervisor has exited, or hangs. If it still holds the ports, the process that fails to listen on
+    // them reports that.
     return [];
   } finally {
     client.close();

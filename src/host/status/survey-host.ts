@@ -1,4 +1,7 @@
-/** Answers `SURVEY_HOST`. An open connection may outlive its host by seconds, so each other member is asked. */
+/**
+ * Answers the host call `SURVEY_HOST`. It pings every other member, because an open connection may outlive
+ * its host by seconds.
+ */
 
 import type { OwnMember } from "../../agent/own-member.ts";
 import type { RoomWatch } from "../../agent/status/room-watch.ts";
@@ -11,7 +14,7 @@ export interface SurveyedHost extends OwnMember {
   readonly roomWatch: Pick<RoomWatch, "disks" | "status">;
 }
 
-/** Takes `pingMs` at most. */
+/** Reports this host's disks, and the members that answer a ping. It takes at most `pingMs`. */
 export async function surveyHost(
   { selfId, consensus, roomWatch }: SurveyedHost,
   pingMs: number,
@@ -23,12 +26,12 @@ export async function surveyHost(
   return { disks: disksOf(roomWatch), heardIds: otherIds.filter((_, at) => answers[at]) };
 }
 
-/** Release 0.2.0 refuses the ping, which is an answer too. */
+/** Release 0.2.0 refuses the ping as an unknown method, which also proves that the member is alive. */
 function isUnknownMethod(error: unknown): boolean {
   return messageOf(error).includes(`no member answers '${ALIVE_METHOD}'`);
 }
 
-/** `room` is by the report that the warnings are made from. */
+/** Describes the disks. `room` is taken from the same status as the disk warnings, so that the two agree. */
 function disksOf({ disks, status }: SurveyedHost["roomWatch"]): readonly SurveyedDisk[] {
   return disks.map(({ path, places, freeBytes, usedBytes }) => {
     const low = status.lowDisks?.find((each) => each.path === path);

@@ -6,7 +6,10 @@ import { readText } from "../../cli/client/read-text.ts";
 import { lendTerminal } from "../../host/this-process.ts";
 import { runAtTerminal } from "../../system/program.ts";
 
-/** Lets a person edit a text, in a file that nobody else can read. Null: the editor failed. */
+/**
+ * Lets the user edit a text in their editor, in a temporary file that nobody else can read. Returns the
+ * edited text, or null if the editor failed.
+ */
 export async function editText(
   text: string,
   env: Readonly<Record<string, string | undefined>>,
@@ -17,10 +20,12 @@ export async function editText(
   try {
     await writeFile(file, text, { mode: 0o600 });
     const editor = env["VISUAL"] || env["EDITOR"] || "vi";
-    // It can be a command with options, as for git.
+    // The editor runs through a shell, because the variable may hold a command with options, as it may for
+    // git.
     const editing = runAtTerminal(["sh", "-c", `${editor} "$1"`, "sh", file]);
     if ((await lendTerminal(editing)) !== 0) return null;
-    // The edited text is kept, although the editor used another encoding.
+    // If the file cannot be read, for example because the editor used another encoding, it is not deleted, so
+    // that the user's edits are not lost.
     isKept = true;
     const edited = await readText(file, SPEC_BYTES_MAX);
     isKept = false;

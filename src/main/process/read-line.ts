@@ -1,25 +1,26 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
 
-/** Reads a line that a person types. Null: the input has ended. */
+/** Reads a line that the user types. Returns null if the input has ended. */
 export async function readLine(question: string): Promise<string | null> {
   return ask(question, process.stderr);
 }
 
-/** The same without showing the typed text. */
+/** Reads a line like `readLine`, but does not show the typed text. */
 export async function readSecret(question: string): Promise<string | null> {
   if (process.stdin.isTTY !== true) return readLine(question);
-  // On a terminal readline itself prints the typed text. Here it goes nowhere.
+  // On a terminal, readline itself echoes the typed text, so its output is discarded.
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const typing = ask("", nowhere);
-  // Only now does the terminal echo nothing: who answers at once, or pastes, would see the secret otherwise.
+  // The question is printed only after the terminal's echo is off. Otherwise a user who answers or pastes at
+  // once would see the secret.
   process.stderr.write(question);
   const typed = await typing;
   process.stderr.write("\n");
   return typed;
 }
 
-/** Reads a new secret. On a terminal it asks twice, until both are equal. */
+/** Reads a new secret. On a terminal it asks twice, and repeats that until both entries are equal. */
 export async function readNewSecret(question: string): Promise<string | null> {
   for (;;) {
     const typed = await readSecret(question);
@@ -30,7 +31,10 @@ export async function readNewSecret(question: string): Promise<string | null> {
   }
 }
 
-/** Resolves when Enter is pressed, or with the signal. Without a terminal nothing is read, because the input may be for others. */
+/**
+ * Resolves when Enter is pressed, or when `until` is aborted. Without a terminal nothing is read, because the
+ * input may be meant for another program.
+ */
 export function enterPressed(until: AbortSignal): Promise<void> {
   const { stdin } = process;
   return new Promise((resolve) => {

@@ -4,8 +4,8 @@ const LOOK_EVERY_MS = 200;
 const STANDARD_OUTPUT = 1;
 
 /**
- * Aborted once nobody reads standard output. What prints only now and then would otherwise find out by its next line, which
- * may never come.
+ * Returns a signal that is aborted once nobody reads standard output. A command that prints only occasionally
+ * would otherwise notice that at its next line, which may never come.
  */
 export function readerGone(): AbortSignal {
   const gone = new AbortController();
@@ -14,7 +14,7 @@ export function readerGone(): AbortSignal {
     clearInterval(looking);
     gone.abort();
   }, LOOK_EVERY_MS);
-  // It keeps nothing running.
+  // The timer must not keep the process running.
   looking.unref();
   return gone.signal;
 }

@@ -1,11 +1,15 @@
 import type { Clock } from "../../base/clock.ts";
 
-/** So many requests within so long are load. Load balancers and scrapers stay far below. */
+/**
+ * The API is under load if it gets this number of requests within this time. Load balancers and scrapers of
+ * metrics stay far below that rate.
+ */
 const LOAD = { requests: 100, withinMs: 2_000 };
 
 /**
- * @param tell hears after every hundred requests whether they were load.
- * @returns what to call for each request.
+ * Detects whether the API is under load.
+ * @param tell is called after every hundred requests, with whether they came fast enough to be load.
+ * @returns the function to call for each request.
  */
 export function watchRequestLoad(clock: Clock, tell: (isLoad: boolean) => void): () => void {
   let count = 0;

@@ -1,36 +1,50 @@
 /**
- * Settings of the runtime for processes that run as long as their host, and mostly wait. The runtime reads them from the environment, and
- * only at its start. So the process replaces itself once, and keeps its id.
+ * Settings of the Bun runtime for processes that run as long as their host, and are mostly idle. The runtime
+ * reads these settings from the environment, and only when it starts. So the process executes itself again
+ * once with the variables set (`execve`), which keeps its process id.
  */
 import { accessSync, constants } from "node:fs";
 import { IO_THREADS } from "../../disk/io-threads.ts";
 
-/** Code is compiled after 3,000 calls, not 30: a start and a host at rest gain nothing by compiling. */
+/**
+ * The factor by which JIT compilation is deferred: code is compiled after 3,000 calls instead of 30. A
+ * starting process and an idle host gain nothing by compiling.
+ */
 const JIT_RELUCTANCE = 100;
 
 const SETTINGS: Readonly<Record<string, string>> = {
-  // By default the allocator searches a waiting thread's pages for holes ten times a second, which takes a third of the processor time.
+  // By default the allocator searches an idle thread's pages for holes ten times a second, which takes a
+  // third of the processor time.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",
-  // It would keep 4 MB of free buffers for 256 of those searches.
+  // By default the allocator would retain 4 MB of free buffers for 256 of its searches for holes.
   MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
   BUN_JSC_startupJITDeferralScale: String(JIT_RELUCTANCE),
-  // The last of the three compilers makes no request quicker.
+  // FTL, the last of the runtime's three compilers, makes no request faster.
   BUN_JSC_useFTLJIT: "0",
-  // The runtime collects each heap every second, however little there is to collect. A heap that grows is collected without this timer.
+  // By default the runtime collects each heap every second, however little garbage there is. A growing heap
+  // is also collected without this timer.
   BUN_GC_TIMER_INTERVAL: "10000",
-  // No heap would be collected before it has 8 MB, and three of our four hold less than half of that.
+  // By default no heap would be collected before it reaches 8 MB, and three of our four heaps hold less than
+  // half of that.
   BUN_JSC_largeHeapSize: String(2 * 1024 * 1024),
-  // Its own full collections would follow each scrape of the metrics. `give-back.ts` takes their place.
+  // By default the runtime would run a full collection after each scrape of the metrics. `give-back.ts`
+  // releases memory instead.
   BUN_IDLE_GC_SECONDS: "0",
-  // Helper threads that mark, and that prepare empty blocks, cost more than they save in heaps this small.
+  // In heaps this small, the collector's extra threads for marking and for preparing empty blocks cost more
+  // than they save.
   BUN_JSC_numberOfGCMarkers: "1",
   BUN_JSC_useWarmUpMarkedBlocks: "0",
-  // A name would keep its address for 30 s, also one that refuses. A pod comes back with another within seconds.
+  // By default a host name's address would be cached for 30 s, even an address that refuses connections. A
+  // pod comes back with a new address within seconds.
   BUN_CONFIG_DNS_TIME_TO_LIVE_SECONDS: "1",
   ...IO_THREADS,
 };
 
-/** Call it before anything is opened. A variable that is set already keeps its value. No program that is started later inherits ours. */
+/**
+ * Applies the settings, by executing this process again if needed. It must be called before anything is
+ * opened. A variable that is already set keeps its value. Programs that are started later do not inherit the
+ * variables that this function adds.
+ */
 export function applyRuntimeSettings(): void {
   const { env, execPath, argv0, argv } = process;
   if (!Bun.isStandaloneExecutable) return;
@@ -39,13 +53,19 @@ export function applyRuntimeSettings(): void {
   hideRuntimeSettings();
 }
 
-/** Keeps them from the programs that this thread starts. Each thread has its own copy of the environment that the process began with. */
+/**
+ * Removes the settings from the environment, so that programs started by this thread do not inherit them.
+ * Each thread has its own copy of the environment with which the process started.
+ */
 export function hideRuntimeSettings(): void {
   for (const [name, value] of Object.entries(SETTINGS))
     if (process.env[name] === value) delete process.env[name];
 }
 
-/** Whether this thread compiles as soon as the runtime would by default. */
+/**
+ * Sets whether this thread compiles code as early as the runtime would by default, or only after the deferral
+ * of `JIT_RELUCTANCE`.
+ */
 export function compileEagerly(isEager: boolean): void {
   Bun.unsafe.setJITPolicy(isEager ? 1 : JIT_RELUCTANCE);
 }
@@ -55,7 +75,8 @@ function mayRun(program: string): boolean {
     accessSync(program, constants.X_OK);
     return true;
   } catch {
-    // It was started from within a directory that this user cannot reach, and works without the settings.
+    // The executable was started from within a directory that this user cannot reach. The process then runs
+    // without the settings.
     return false;
   }
 }

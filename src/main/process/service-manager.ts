@@ -1,6 +1,7 @@
 /**
- * Informs the service manager by the protocol of `sd_notify(3)`: the process has started, it is alive (`WatchdogSec`), it is stopping.
- * So a process that hangs is replaced, with every kind of durability. Without a request nothing is sent.
+ * Notifies the service manager by the protocol of `sd_notify(3)` that the process has started, that it is
+ * alive (`WatchdogSec`), and that it is stopping. So a process that hangs is replaced, in every replication
+ * mode. Nothing is sent unless the service manager asks for it with `NOTIFY_SOCKET`.
  */
 import { closeSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
@@ -15,39 +16,53 @@ export interface ServiceManagerOptions {
   readonly log: Log;
 }
 
-/** The number of signs of life within the service manager's limit, so that a late one does not end the process. */
+/**
+ * The number of watchdog pings within the service manager's timeout. There are several, so that one late ping
+ * does not get the process killed.
+ */
 const SHARE = 4;
 
 export class ServiceManager {
   readonly #options: ServiceManagerOptions;
-  /** Null: nothing is sent. */
+  /** The path of the service manager's socket. Null if no notifications are sent. */
   readonly #path: string | null;
   readonly #abort = new AbortController();
-  /** The last error. It is logged once. */
+  /**
+   * The error of the last notification, or null if it was sent. An error that repeats is logged only once.
+   */
   #complaint: string | null = null;
 
   constructor(options: ServiceManagerOptions) {
     this.#options = options;
     const { environment } = options;
-    // The service manager accepts no messages of a process that it has not started.
+    // The service manager accepts no messages from a process that it has not started, such as a member that
+    // the supervisor started.
     const isStandIn = environment[STAND_IN_VARIABLE] !== undefined;
     this.#path = isStandIn ? null : (environment["NOTIFY_SOCKET"] ?? null);
   }
 
-  /** The process has started. From now on it sends signs of life, while `isAlive` is true and this process runs. */
+  /**
+   * Reports that the process has started. From now on, watchdog pings are sent whenever `isAlive` returns
+   * true, if the service manager expects them.
+   */
   ready(isAlive: () => boolean): void {
     this.#tell("READY=1");
     const everyMs = this.#everyMs();
     if (everyMs !== null) void this.#keepTelling(everyMs, isAlive);
   }
 
-  /** The process is stopping, and does not hang meanwhile. */
+  /**
+   * Reports that the process is stopping, so that it is not taken for hanging, and stops the watchdog pings.
+   */
   stopping(): void {
     this.#abort.abort();
     this.#tell("STOPPING=1");
   }
 
-  /** Null: the service manager expects no signs of life of this process. */
+  /**
+   * Returns the interval between watchdog pings, or null if the service manager expects none from this
+   * process.
+   */
   #everyMs(): number | null {
     const { environment, processId } = this.#options;
     const allowedUs = Number(environment["WATCHDOG_USEC"] ?? "");
@@ -61,7 +76,7 @@ export class ServiceManager {
     while (!signal.aborted) {
       if (isAlive()) this.#tell("WATCHDOG=1");
       await this.#options.clock.sleep(everyMs, signal).catch(() => {
-        // Aborted: the loop handles it.
+        // The sleep was aborted, which the loop's condition handles.
       });
     }
   }
